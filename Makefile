@@ -21,12 +21,14 @@ SKIP = Test.*AtRandom TestTrouble TestRoutesUnderLoad TestKills TestFleet TestAp
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
 
-# How many runs `make sim` makes, and the seed of the first.
-SIM_SEEDS ?= 5000
-SIM_FIRST ?= 1
+# How many runs `make sim` makes of a cluster and of a whole site, and the seed of the first.
+SIM_SEEDS  ?= 5000
+SITE_SEEDS ?= 2000
+SIM_FIRST  ?= 1
 
-# Rounds in each cluster of `make kills`.
-KILLS ?= 200
+# Rounds in each cluster of `make kills`, and their seed; 0 is a new one.
+KILLS      ?= 200
+KILLS_SEED ?= 0
 
 # Duration of `make soak`.
 SOAK ?= 10m
@@ -260,7 +262,8 @@ page-load: ## Load-test the status page with 5,000 changing hosts: make page-loa
 	@.ci/install-tools chromium-headless-shell
 	@$(GO) test -run 'UnderLoad|BesideViewers' -count=1 -v -timeout=2h ./internal/server/page -page.load=$(PAGE_LOAD) -page.hosts=5000
 
-sim: ## Simulate clusters with packet loss and partitions: make sim SIM_SEEDS=5000 SIM_FIRST=1.
+sim: ## Simulate whole sites, and clusters with packet loss: make sim SITE_SEEDS=2000 SIM_SEEDS=5000 SIM_FIRST=1.
+	@$(GO) test -run '^TestSeeds$$' -count=1 -failfast -timeout=24h ./internal/test/sim -sim.seeds=$(SITE_SEEDS) -sim.first=$(SIM_FIRST)
 	@$(RACE_GO) test -race -run '^TestSimulation$$' -count=1 -failfast -timeout=24h ./internal/server/node \
 		-sim.seeds=$(SIM_SEEDS) -sim.first=$(SIM_FIRST)
 	@$(TEST_GO) test -run '^TestManyNodes$$' -count=1 -timeout=1h ./gossip -gossip.nodes=200
@@ -272,21 +275,21 @@ test-random: ## Compare many random requests with etcd and with net/http; make t
 	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/server/fastpath -fastpath.cases=2000000
 
 kills: ## Kill nodes under load and check that no acknowledged write is lost: make kills KILLS=200.
-	@$(RACE_GO) test -race -run '^TestKills$$' -count=1 -v -timeout=2h ./internal/test/e2e -kill.rounds=$(KILLS)
+	@$(RACE_GO) test -race -run '^TestKills$$' -count=1 -v -timeout=2h ./internal/test/e2e -kill.rounds=$(KILLS) -seed=$(KILLS_SEED)
 
 soak: ## Soak-test one and three nodes under mixed load, with kills: make soak SOAK=10m.
-	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/test/e2e -soak.for=$(SOAK)
+	@$(GO) test -run '^TestSoak$$' -count=1 -v -timeout=48h ./internal/test/e2e -soak.for=$(SOAK) -seed=0
 
 trouble: ## Inject random failures under load, then compare with a static HAProxy: make trouble TROUBLE=20m.
 	@.ci/install-tools haproxy nginx redis-server ip nft mkfs.ext4 promtool
-	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE) -trouble.seed=0
-	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.seed=0 -trouble.byhand
-	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE)
-	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand
-	@$(GO) test -run '^TestSettingsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -settings.for=$(TROUBLE)
-	@$(GO) test -run '^TestTruthAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -truth.all -truth.for=$(TROUBLE)
-	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -hangs.for=$(TROUBLE)
-	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/test/e2e -neverworse.all -neverworse.for=$(TROUBLE)
+	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE) -seed=0
+	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.byhand -seed=0
+	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE) -seed=0
+	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand -seed=0
+	@$(GO) test -run '^TestSettingsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -settings.for=$(TROUBLE) -seed=0
+	@$(GO) test -run '^TestTruthAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -truth.all -truth.for=$(TROUBLE) -seed=0
+	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -hangs.for=$(TROUBLE) -seed=0
+	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/test/e2e -neverworse.all -neverworse.for=$(TROUBLE) -seed=0
 	@$(GO) test -run '^TestRoutesUnderLoad$$' -count=1 -v ./internal/test/e2e -routes.rollouts=5
 
 fleet: ## Replace hosts under load; only POSTs during nginx reloads may fail: make fleet FLEET=500.

@@ -81,6 +81,12 @@ func (c *Conn) Close() error {
 	return nil
 }
 
+// Abort ends the stream and discards what has not arrived, as SO_LINGER 0 does.
+func (c *Conn) Abort() {
+	c.reset()
+	c.forget()
+}
+
 // reset breaks the stream.
 func (c *Conn) reset() {
 	c.out.breaks()

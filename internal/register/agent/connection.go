@@ -41,8 +41,8 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 		return connection{}, err
 	}
 	transport := s.newTransport(conf, h.LocalAddr)
-	options := client.Options{Logger: h.Log, Transport: h.transport, Token: client.TokenFile(s.TokenFile)}
-	if h.transport == nil {
+	options := client.Options{Logger: h.Log, Transport: h.Transport, Token: client.TokenFile(s.TokenFile)}
+	if h.Transport == nil {
 		options.Transport = transport
 	}
 	if s.TokenFile == "" && h.Token != nil {

@@ -27,7 +27,7 @@ func containerAt(addr string) []Settings {
 func (f *fakeSite) runFinder(t *testing.T) (report func(Found), stop func()) {
 	t.Helper()
 	reports, done := make(chan Found), make(chan error)
-	h := &Host{Load: func() ([]Settings, error) { return nil, nil }, Log: slog.New(slog.DiscardHandler), transport: f}
+	h := &Host{Load: func() ([]Settings, error) { return nil, nil }, Log: slog.New(slog.DiscardHandler), Transport: f}
 	h.Find = func(_ context.Context, found chan<- Found) {
 		for r := range reports {
 			found <- r

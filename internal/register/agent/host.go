@@ -53,9 +53,10 @@ type Host struct {
 	MetricsAddr net.Addr
 	// LocalAddr is where heartbeats come from, so that a benchmark can run many hosts on one machine. nil leaves that to the kernel.
 	LocalAddr net.Addr
+	// Transport carries the requests to the nodes in tests. nil is the network.
+	Transport http.RoundTripper
 
-	transport   http.RoundTripper // for tests; nil is the network
-	departureID string            // for tests; empty is a random one each time
+	departureID string // for tests; empty is a random one each time
 
 	renewer   *enroll.Renewer
 	settings  []Settings            // of all services, as they were loaded last

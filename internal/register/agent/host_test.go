@@ -37,7 +37,7 @@ func TestReload(t *testing.T) {
 		reload := make(chan os.Signal)
 		h := &Host{
 			Load: func() ([]Settings, error) { return settings, fault }, Reload: reload, Log: logger,
-			transport: f, departureID: "x",
+			Transport: f, departureID: "x",
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -93,7 +93,7 @@ func TestServiceReturnsWhileItDrains(t *testing.T) {
 		settings := make(chan []Settings, 1)
 		settings <- []Settings{newSettings()}
 		reload := make(chan os.Signal)
-		h := &Host{Load: func() ([]Settings, error) { return <-settings, nil }, Reload: reload, Log: logger, transport: f, departureID: "x"}
+		h := &Host{Load: func() ([]Settings, error) { return <-settings, nil }, Reload: reload, Log: logger, Transport: f, departureID: "x"}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		patience, hurry := context.WithCancel(t.Context())
@@ -147,7 +147,7 @@ func TestServicesShareHeartbeats(t *testing.T) {
 		}
 		_, logger := lbtest.NewLog(t)
 		sent := &counter{RoundTripper: f, requests: map[string]int{}}
-		h := &Host{Load: func() ([]Settings, error) { return all, nil }, Log: logger, transport: sent}
+		h := &Host{Load: func() ([]Settings, error) { return all, nil }, Log: logger, Transport: sent}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- h.Run(ctx, context.WithoutCancel(ctx)) }()
@@ -184,7 +184,7 @@ func TestFaults(t *testing.T) {
 		all[1].Key, all[2].Key = "/frontends/fe2", "/frontends/fe3"
 		_, logger := lbtest.NewLog(t)
 		reload := make(chan os.Signal)
-		h := &Host{Load: func() ([]Settings, error) { return all, nil }, Reload: reload, Log: logger, Faults: &faults.Set{}, transport: f}
+		h := &Host{Load: func() ([]Settings, error) { return all, nil }, Reload: reload, Log: logger, Faults: &faults.Set{}, Transport: f}
 		want := func(when string, count int, part string) {
 			t.Helper()
 			time.Sleep(time.Minute)

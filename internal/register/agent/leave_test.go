@@ -204,7 +204,7 @@ func TestTheEndBeforeTheEntryIsKnown(t *testing.T) {
 			f.report(t, "up 0", 0)
 			settings.Cloud, settings.Key = cloud.AWS, "/frontends/{instance_id}"
 			_, logger := lbtest.NewLog(t)
-			service, err := newService(settings, &Host{Log: logger, Machine: &slowMachine{delay: tt.delay}, transport: f, departureID: "x"})
+			service, err := newService(settings, &Host{Log: logger, Machine: &slowMachine{delay: tt.delay}, Transport: f, departureID: "x"})
 			if err != nil {
 				t.Fatal(err)
 			}

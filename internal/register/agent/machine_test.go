@@ -56,7 +56,7 @@ func newMachineTest(t *testing.T, notice string, err error) *machineTest {
 	first, second := newSettings(), newSettings()
 	second.Cloud, second.Key, second.Value = "aws", "/frontends/{instance_id}", `{"addr":"10.0.1.2","zone":"{zone}"}`
 	h := &Host{
-		Load: func() ([]Settings, error) { return []Settings{first, second}, nil }, Log: logger, transport: m, departureID: "x",
+		Load: func() ([]Settings, error) { return []Settings{first, second}, nil }, Log: logger, Transport: m, departureID: "x",
 		Machine: &m.fakeMachine,
 		Left:    func(context.Context) error { m.left.Add(1); return errors.New("not permitted") },
 	}

@@ -53,7 +53,7 @@ func TestWaitsGetNewChecks(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			settings := newSettings()
 			settings.Check.Interval = tt.interval
-			s, err := newService(settings, &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}, transport: newFakeSite(t)})
+			s, err := newService(settings, &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}, Transport: newFakeSite(t)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -132,7 +132,7 @@ func (f *fakeSite) report(t *testing.T, state string, ttl time.Duration) {
 func (f *fakeSite) run(t *testing.T, s Settings) (log *lbtest.Log, stop func(), ended func() time.Duration) {
 	t.Helper()
 	log, logger := lbtest.NewLog(t)
-	service, err := newService(s, &Host{Log: logger, transport: f, departureID: "x"})
+	service, err := newService(s, &Host{Log: logger, Transport: f, departureID: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ func TestFailingServiceTakesNoEntryOver(t *testing.T) {
 	for ttl, want := range map[time.Duration]pool.State{0: "", 15 * time.Second: pool.Down} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeSite(t)
-			s, err := newService(newSettings(), &Host{Log: slog.New(slog.DiscardHandler), transport: f})
+			s, err := newService(newSettings(), &Host{Log: slog.New(slog.DiscardHandler), Transport: f})
 			if err == nil {
 				s.entry.value = s.Value
 				_, err = f.Set(t.Context(), s.Key, s.Value, client.SetOptions{TTL: ttl})

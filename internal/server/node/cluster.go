@@ -31,7 +31,8 @@ func newCluster(cfg Config, store *registry.Store, data *data, log *slog.Logger)
 	g := gossip.Config{
 		Name: cfg.Name, Cluster: cfg.Gossip.Cluster, ClusterID: cfg.Gossip.ClusterID, Listen: cfg.Gossip.Listen, Advertise: cfg.Gossip.Advertise,
 		Seeds: cfg.Gossip.Join, KeyFile: cfg.Gossip.KeyFile, ClientURLs: cfg.Advertise, Tag: uint8(store.Tag()),
-		RejoinInterval: rejoinInterval, State: store, Log: log, OnMembers: c.onMembers, Transport: cfg.Gossip.transport, ClockSkew: cfg.Gossip.clockSkew,
+		RejoinInterval: rejoinInterval, State: store, Log: log, OnMembers: c.onMembers,
+		Transport: cfg.Gossip.Transport, ClockSkew: cfg.Gossip.ClockSkew,
 	}
 	if data != nil {
 		g.PeersFile = filepath.Join(data.dir, "peers")

@@ -30,6 +30,8 @@ type Config struct {
 	Resync bool
 	// Listen is the HOST:PORT for clients; port 0 takes a free one. Default: 127.0.0.1:4001.
 	Listen string
+	// Listener replaces Listen in simulations. Its address is a [net.TCPAddr].
+	Listener net.Listener
 	// Advertise are the URLs under which clients reach the node. Default: made from Listen.
 	Advertise []string
 	// SharedURLs lead to any one of the nodes, as a Kubernetes Service does. Default: none.
@@ -149,9 +151,9 @@ type GossipConfig struct {
 	// the same name. Default: the first nodes make one.
 	ClusterID string
 
-	// For tests; nil is the network, and the right time.
-	transport memberlist.NodeAwareTransport
-	clockSkew func() time.Duration
+	// Transport and ClockSkew are for simulations. Default: the network, and the right time.
+	Transport memberlist.NodeAwareTransport
+	ClockSkew func() time.Duration
 }
 
 // DefaultGossipListen is where a node listens for others if it has only Join.

@@ -122,6 +122,7 @@ func (n *Node) openAll(ctx context.Context, version string) error {
 
 func (n *Node) storeOptions() registry.Options {
 	o := registry.Options{Tag: tagOf(n.cfg.Name), RenewalEvents: n.cfg.RenewalEvents, Limits: n.cfg.Limits.ofStore(n.cfg.MaxBody), Log: n.log}
+	o.ClockSkew = n.cfg.Gossip.ClockSkew
 	if n.data != nil { // its tag may have changed since the node got its name
 		o.AfterIndex = n.data.indexes.Bound()
 	}
@@ -130,7 +131,11 @@ func (n *Node) storeOptions() registry.Options {
 
 func (n *Node) bind(ctx context.Context) (err error) {
 	var lc net.ListenConfig
-	if n.listener, err = lc.Listen(ctx, "tcp", n.cfg.Listen); err != nil {
+	n.listener = n.cfg.Listener
+	if n.listener == nil {
+		n.listener, err = lc.Listen(ctx, "tcp", n.cfg.Listen)
+	}
+	if err != nil {
 		return fmt.Errorf("client port: %w (choose another address with --listen)", err)
 	}
 	if n.cfg.DebugListen != "" {

@@ -57,7 +57,7 @@ func (n *simNode) start() {
 	})
 	cfg := Config{
 		Name: fmt.Sprint("n", n.id), Advertise: []string{"http://" + n.addr},
-		Gossip: GossipConfig{Cluster: "sim", Join: n.seeds, transport: n.sim.net.Transport(n.addr), clockSkew: n.clockSkew},
+		Gossip: GossipConfig{Cluster: "sim", Join: n.seeds, Transport: n.sim.net.Transport(n.addr), ClockSkew: n.clockSkew},
 	}
 	c, err := newCluster(cfg, n.store, nil, slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -133,6 +133,7 @@ var groups = []struct {
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},
 	{mirrorMutants, mirrorTests},
+	{simMutants, simTests},
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},
 	{deployerMutants, deployerTests},

@@ -1,0 +1,27 @@
+package main
+
+// simMutants break the order of changes and the evidence of waits. The simulation alone must catch them.
+var simMutants = []mutant{
+	{"simulation: indexes count as times", "lbsync/follow/version.go",
+		"case n.Version != \"\":\n\t\treturn version(n.Version)", "case true:\n\t\treturn estimatedVersion(momentOf(n.ModifiedIndex).time())"},
+	{"simulation: a node that was just cut off takes a setting back", "lbsync/follow/ledger.go",
+		"\t\tif f.isWorthKeeping(", "\t\tif !isOutdated && l.dir == \"/_service-settings\" {\n\t\t\tf = shown\n\t\t}\n\t\tif f.isWorthKeeping("},
+	{"simulation: an outdated node undoes changes", "lbsync/follow/record.go", "case t.fate.IsReplaced, ", "case t.isOutdated, t.fate.IsReplaced, "},
+	{"simulation: an undrain at the next node is missed", "lbsync/follow/record.go", `case t.fate.Removal != "":`, "case false:"},
+	{"simulation: a restart of lbsync forgets the versions", "lbsync/follow/ledger.go", "\tl.load()\n", ""},
+	{"simulation: a drain is not put back", "lbsync/follow/drains.go", "putsBack:        true", "putsBack:        false"},
+	{"simulation: a restore brings back an ended drain", "lbsync/follow/record.go", "!isKnown && r.hasSeenEndOf(shown)", "false"},
+	{"simulation: a restore undoes no deletion", "lbsync/follow/routes.go", "bool { return f.Removed }", "bool { return false }"},
+	{"simulation: a restore brings back a stopped host", "lbsync/follow/source.go", "l.restored[key] = true", "_ = key"},
+	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
+	{"simulation: an undrain overlooks a kept drain", "internal/fleet/maintenance/undrain.go", "opts.All); isKept {", "opts.All); isKept && false {"},
+	{"simulation: a drain overlooks a silent load balancer", "internal/fleet/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
+	{"simulation: a route's wait overlooks a silent load balancer", "internal/fleet/routing/wait.go",
+		"answers = append(answers, wait.Silent(m))", "_ = m"},
+	{"simulation: a route's wait needs no answer", "internal/fleet/routing/judge.go",
+		"r.Text = hoststate.Verdict{Reason: hoststate.Unanswered}.String()", "r.IsMet = true\n_ = hoststate.Unanswered"},
+	{"simulation: the report of an earlier drain counts", "internal/fleet/hoststate/goal.go",
+		`(h.Mark == "" || b.confirmed[h.Mark]`, `(true || b.confirmed[h.Mark]`},
+}
+
+var simTests = [][]string{{"./internal/test/sim", "-run", "^TestCases$"}, {"./internal/test/sim", "-run", "^TestSeeds$"}}

@@ -1,0 +1,84 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/setting"
+)
+
+// cases are the shortest scripts for faults that were found. Each is played with each node, since lbsync may use any.
+var cases = map[string]func(s *site, n *registryNode){
+	"a failover after a power failure": func(s *site, n *registryNode) {
+		s.cutPower()
+		s.heal()
+		s.do(drainHost(s.drained), n)
+		s.do(setRoute(shop, "green"), n)
+		n.crash(true)
+		other := s.others(n)[0]
+		rollback := s.begin(setRoute(shop, "blue"), other)
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), other)
+		rollback()
+	},
+	"a failover from a node whose indexes are ahead": func(s *site, n *registryNode) {
+		n.crash(true)
+		s.heal()
+		for _, other := range s.others(n) {
+			s.cutFromClients(other)
+		}
+		time.Sleep(settleTime)
+		s.heal()
+		s.do(setRoute(shop, "green"), n)
+		n.crash(true)
+		s.do(setRoute(shop, "blue"), s.others(n)[0])
+	},
+	"a node that was just cut off": func(s *site, n *registryNode) {
+		for _, c := range []command{setBalance(setting.SourceIP), drainHost(s.drained), setRoute(shop, "green"), uploadCertificate()} {
+			s.moveToStaleNode(n, c)
+			s.restartLbsync(s.balancers[0], true)
+			time.Sleep(settleTime)
+		}
+	},
+	"a restore": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained), n)
+		s.do(setRoute(preview, "red"), n)
+		s.saveBackup()
+		for _, c := range []command{
+			setRoute(shop, "green"), removeRoute(preview), undrainHost(s.drained, maintenance.UndrainOptions{}), unsetBalance(), uploadCertificate(),
+		} {
+			s.do(c, n)
+		}
+		s.toggleHost()
+		time.Sleep(5 * time.Minute)
+		s.loseAllNodes()
+		s.promise("route "+preview, "red")
+	},
+	"an undrain while lbsync changes its node": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained), n)
+		n.crash(true)
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), s.others(n)[0])
+	},
+	"a load balancer without lbsync": func(s *site, n *registryNode) {
+		for _, c := range []command{setRoute(shop, "green"), drainHost(s.drained), unsetBalance(), uploadCertificate()} {
+			s.silence(s.balancers[0], false, c, s.drawOpposite(c), c)
+			s.heal()
+			s.hurry(c, n)
+		}
+	},
+	"a deploy ends a drain that the registry has lost": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained), n)
+		s.loseAllNodes()
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
+	},
+}
+
+func TestCases(t *testing.T) {
+	t.Parallel()
+	for name, script := range cases {
+		for i := range 3 {
+			play(t, fmt.Sprint(name, "/node", 1+i), 1, func(s *site) { script(s, s.nodes[i]) })
+		}
+	}
+}

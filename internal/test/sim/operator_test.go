@@ -1,0 +1,143 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"io"
+	"slices"
+	"time"
+
+	"rollcall/internal/fleet/certifying"
+	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/route"
+	"rollcall/internal/fleet/routing"
+	"rollcall/internal/fleet/setting"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/tuning"
+	"rollcall/lbsync/config"
+	"rollcall/lbsync/drain"
+	"rollcall/lbsync/pool"
+	"rollcall/registry/client"
+)
+
+// The site has a route that always exists and has a certificate, and one that comes and goes.
+const (
+	shop    = "shop.test"
+	preview = "preview.test"
+	// tuned is the service whose setting changes.
+	tuned = "blue"
+)
+
+var publicCA = httpstest.NewCA("Public")
+
+// A command changes one subject.
+type command struct {
+	subject, value string
+	// line is what the status prints to repeat it.
+	line string
+	run  func(ctx context.Context, from snapshot.Source, wait time.Duration) error
+}
+
+func setRoute(name route.Name, service string) command {
+	return command{"route " + string(name), service, "route set " + string(name) + " " + service,
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			return router(from, wait).Set(ctx, name, route.To(service), true)
+		}}
+}
+
+func removeRoute(name route.Name) command {
+	return command{"route " + string(name), none, "route rm " + string(name),
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			return router(from, wait).Remove(ctx, name)
+		}}
+}
+
+func router(from snapshot.Source, wait time.Duration) routing.Operator {
+	return routing.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(routing.Change) error { return nil }}
+}
+
+func drainHost(h *host) command {
+	return command{h.subject(), string(pool.Drain), "drain " + h.key() + " --reason deploy",
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			return maintainer(from).Drain(ctx, h.key(), maintenance.DrainOptions{Mark: drain.Mark{Reason: "deploy"}, Wait: wait})
+		}}
+}
+
+// undrainHost takes the options apart from the wait.
+func undrainHost(h *host, opts maintenance.UndrainOptions) command {
+	return command{h.subject(), string(pool.Up), "undrain " + h.key() + " --all",
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			opts.Wait = wait
+			return maintainer(from).Undrain(ctx, h.key(), opts)
+		}}
+}
+
+func maintainer(from snapshot.Source) *maintenance.Operator {
+	return &maintenance.Operator{Source: from, Name: "sim", Progress: io.Discard, Done: func(maintenance.Result) error { return nil }}
+}
+
+func setBalance(method string) command {
+	return command{"balance " + tuned, method, "service set " + tuned + " --balance " + method,
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			return tuner(from, wait).Set(ctx, tuned, setting.Values{setting.Balance: method})
+		}}
+}
+
+func unsetBalance() command {
+	return command{"balance " + tuned, none, "service unset " + tuned + " balance",
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			return tuner(from, wait).Unset(ctx, tuned, []string{string(setting.Balance)})
+		}}
+}
+
+func tuner(from snapshot.Source, wait time.Duration) tuning.Operator {
+	return tuning.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(tuning.Change) error { return nil }}
+}
+
+// uploadCertificate makes a new one.
+func uploadCertificate() command {
+	pair := publicCA.Issue(time.Now().Add(-time.Hour), time.Now().AddDate(0, 3, 0), shop)
+	upload := must(certifying.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM()))))
+	roots := x509.NewCertPool()
+	roots.AddCert(publicCA.Cert)
+	return command{"certificate " + shop, pair.Cert.SerialNumber.String(), "https set CHAIN KEY",
+		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			o := certifying.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(certifying.Change) error { return nil }}
+			return o.Set(ctx, upload, roots, false)
+		}}
+}
+
+// drawCommand returns any command.
+func (s *site) drawCommand() command {
+	switch s.rand.IntN(10) {
+	case 0, 1, 2:
+		return setRoute(shop, pick(s, services...))
+	case 3:
+		return pick(s, setRoute(preview, pick(s, services...)), removeRoute(preview))
+	case 4, 5:
+		return drainHost(s.drained)
+	case 6, 7:
+		return undrainHost(s.drained, pick(s, maintenance.UndrainOptions{All: true}, maintenance.UndrainOptions{Reason: "deploy"}))
+	case 8:
+		return pick(s, setBalance(setting.LeastConn), setBalance(setting.SourceIP), unsetBalance())
+	}
+	return uploadCertificate()
+}
+
+// drawOpposite returns a command that changes the subject of another one again.
+func (s *site) drawOpposite(c command) command {
+	for {
+		if next := s.drawCommand(); next.subject == c.subject && next.value != c.value {
+			return next
+		}
+	}
+}
+
+// asOperator calls f with the registry as a new process sees it.
+func (s *site) asOperator(first *registryNode, f func(snapshot.Source) error) error {
+	c := must(client.New(s.endpoints(first), client.Options{Transport: s.operator.transport()}))
+	defer c.Close()
+	return f(snapshot.Source{Client: c, Reports: config.DefaultReport})
+}

@@ -1,0 +1,52 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"runtime/debug"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seeds    = flag.Uint64("sim.seeds", 16, "how many seeds to play")
+	first    = flag.Uint64("sim.first", 1, "the first seed")
+	withLogs = flag.Bool("sim.log", false, "add the programs' logs to the trace, and always print it with -v")
+)
+
+// eventsPerSeed take about ten minutes of virtual time.
+const eventsPerSeed = 30
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // The heap is small, and all of it is soon garbage.
+	m.Run()
+}
+
+func TestSeeds(t *testing.T) {
+	t.Parallel()
+	for seed := *first; seed < *first+*seeds; seed++ {
+		play(t, fmt.Sprint("seed=", seed), seed, func(s *site) {
+			for i := 0; i < eventsPerSeed && !s.t.Failed(); i++ {
+				s.drawEvent()
+				time.Sleep(s.upTo(3 * time.Second))
+			}
+		})
+	}
+}
+
+// play runs a script on a new site. Before it, each subject gets a promise. After it, everything is repaired and checked.
+func play(t *testing.T, name string, seed uint64, script func(*site)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, seed)
+			defer s.close()
+			s.makePromises()
+			script(s)
+			s.reconcile()
+			s.checkNewBalancer()
+		})
+	})
+}
