@@ -292,6 +292,7 @@ func (s *site) toggleHost() {
 	began := time.Now()
 	h.stop()
 	isConfirmed := time.Since(began) < agent.Defaults().DrainTimeout
+	s.mayMissStoppedHost = s.mayMissStoppedHost || !mustSucceed
 	if !isConfirmed && mustSucceed {
 		s.failf("the agent's wait has failed although two nodes work")
 	}
@@ -302,6 +303,7 @@ func (s *site) toggleHost() {
 	s.promise(h.subject(), string(pool.Drain), none)
 	if !mustSucceed || slices.ContainsFunc(s.nodes, func(n *registryNode) bool { return !n.isWell() }) {
 		s.mayListStoppedHost = true
+		s.mayMissStoppedHost = true
 		time.AfterFunc(deletionMemory, func() { s.allow(h.subject(), string(pool.Up)) })
 	}
 }
@@ -363,6 +365,7 @@ func (s *site) loseAllNodes() {
 		if subject := "route " + preview; slices.Contains(s.promises()[subject], none) {
 			s.allow(subject, s.backup.promises[subject]...)
 		}
+		s.mayMissStoppedHost = true
 		first.restore(s.backup.path)
 	}
 	s.repair(first)

@@ -54,6 +54,8 @@ type site struct {
 	hasSilentBalancer bool
 	// mayListStoppedHost is true while some node may have missed a deregistration.
 	mayListStoppedHost bool
+	// mayMissStoppedHost is true once the registry may have lost one, so that the host counts as missing.
+	mayMissStoppedHost bool
 }
 
 // newSite returns when all programs have started.
@@ -213,12 +215,14 @@ func (s *site) addBalancer() *balancer {
 	return b
 }
 
-// serves is the value of the subject "service NAME" while a load balancer sends its requests to some host that runs.
+// serves is the value of the subject "service NAME" while a load balancer has some host for it that runs. That may be the drained one:
+// the lease of its neighbour may have run out beyond a partition, and an operator's drain is obeyed also for the last host.
 const serves = "serves"
 
 func (s *site) withServices(loaded map[string]string) map[string]string {
 	for _, h := range s.hosts {
-		if loaded[h.subject()] == string(pool.Up) && h.isServing.Load() {
+		state := pool.State(loaded[h.subject()])
+		if h.isServing.Load() && (state == pool.Up || state == pool.Drain && h == s.drained) {
 			loaded["service "+h.service] = serves
 		}
 	}

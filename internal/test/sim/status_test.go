@@ -77,7 +77,10 @@ func (s *site) readStatus() (problems []status.Problem, wanted map[string]string
 		if err != nil {
 			return err
 		}
-		problems = slices.DeleteFunc(verdict.Problems, func(p status.Problem) bool { return p.Severity == status.NoBalancer })
+		problems = slices.DeleteFunc(verdict.Problems, func(p status.Problem) bool {
+			isOfStoppedHost := p.Kind == status.OfMissingHost && p.Subject == s.restarted.key() && !s.restarted.isRunning()
+			return p.Severity == status.NoBalancer || isOfStoppedHost && s.mayMissStoppedHost
+		})
 		wanted, err = s.readKeys(ctx, from.Client)
 		return err
 	})
