@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"os"
+	"path"
 	"strings"
 	"sync"
 
@@ -29,16 +30,23 @@ type Certificates struct {
 
 // certificateRules keep a node from taking back a renewal or a removal.
 var certificateRules = ledgerRules{
-	ignores:         belongsToNodes,
+	ignores:         isNeverKept,
 	isVoid:          func(value string) bool { return value == https.Removed },
-	yieldsToRestore: func(f fact) bool { return f.Removed || f.Value == https.Removed },
+	yieldsToRestore: endsCertificate,
 	putsBack:        true,
 	savesDigests:    true,
 }
 
-// belongsToNodes reports whether a key is about the nodes' account at the CA or their orders. Load balancers must answer for the account
+// endsCertificate reports whether a fact is one of those that "registry https rm" leads to.
+func endsCertificate(key string, f fact) bool {
+	dir := path.Dir(https.Dir + "/" + key)
+	isSwitchedOff := f.Value == https.No && (dir == https.AddedDir || dir == https.ConfirmedDir)
+	return f.Removed || f.Value == https.Removed || isSwitchedOff
+}
+
+// isNeverKept reports whether a key is about the nodes' account at the CA or their orders. Load balancers must answer for the account
 // that the nodes use now.
-func belongsToNodes(key string) bool {
+func isNeverKept(key string) bool {
 	isOfName := strings.Contains(key, "/")
 	return isForNodes(key) || !isOfName && https.Dir+"/"+key != https.EnabledKey
 }
@@ -105,10 +113,10 @@ func (c *Certificates) State() (*https.State, error) {
 	return c.state, c.refusal
 }
 
-// Routes returns the routes as nodes see them, without this load balancer's limits.
+// Routes returns the routes as nodes should see them: with those that lbsync keeps, and without this load balancer's limits.
 func (c *Certificates) Routes() (all route.Entries, isKnown bool) {
 	snapshot := c.routes.Snapshot()
-	for _, e := range snapshot.Entries {
+	for _, e := range c.routes.withKept(snapshot.Entries) {
 		if e.Fault != (route.Fault{}) && e.Fault == c.routes.limits.Check(e.Route) {
 			e.Fault = route.Fault{}
 		}

@@ -116,3 +116,19 @@ func TestCertificatesSeeAllRoutes(t *testing.T) {
 		t.Error("a host follows the certificates")
 	}
 }
+
+// Without its route, a name would lose its redirect, and the answers to the CA's challenges.
+func TestCertificatesSeeKeptRoutes(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t, false)
+	n.joinAs(pki.Balancer)
+	n.set(route.Dir+"/a.test", "blue", n.second)
+	n.set(route.Dir+"/a.test", "green", n.first)
+	f, _ := n.follow(nil)
+	n.want(f, "a.test=green")
+	nodetest.WantSoon(t, n.stopFirst)
+	n.want(f, "")
+	if all, _ := f.Certificates.Routes(); len(all) != 1 || all[0].Target != route.To("green") {
+		t.Errorf("the routes are %v", all)
+	}
+}

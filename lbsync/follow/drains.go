@@ -62,8 +62,15 @@ var drainRules = ledgerRules{
 		return is
 	},
 	isVoid:          func(value string) bool { return drain.Parse(value).Over(time.Now()) },
-	yieldsToRestore: func(f fact) bool { return f.WithDirectory },
+	yieldsToRestore: func(_ string, f fact) bool { return f.WithDirectory },
+	isFleeting:      isPlainDeparture,
 	putsBack:        true,
+}
+
+// isPlainDeparture reports whether a mark is only that of a machine that leaves. One that comes back does not end a mark that is lost.
+func isPlainDeparture(value string) bool {
+	m := drain.Parse(value)
+	return !m.IsOrder() && m.Order == ""
 }
 
 func (d *drains) add(s *Service) {

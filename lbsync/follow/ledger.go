@@ -37,7 +37,9 @@ type ledgerRules struct {
 	// isVoid reports whether a value says the same as a missing key.
 	isVoid func(value string) bool
 	// yieldsToRestore reports whether a fact is a deletion that a restore is meant to undo.
-	yieldsToRestore func(fact) bool
+	yieldsToRestore func(key string, f fact) bool
+	// isFleeting reports whether a value is kept only while the node may be outdated. It may be nil.
+	isFleeting func(value string) bool
 	// putsBack has a newer value replace the node's. Otherwise the reader sees its key go without a cause, and keeps what it has.
 	putsBack bool
 	// isSuperseded reports whether a later change of another key cancels an ignored key. It may be nil.
@@ -45,6 +47,8 @@ type ledgerRules struct {
 	// savesDigests keeps long values out of the file. After a restart, the reader gets the digest of a value that the node lacks.
 	savesDigests bool
 }
+
+func isDeletion(_ string, f fact) bool { return f.Removed }
 
 // behindRecheck is the time between two listings while a node lacks changes. A removal of a key that it never had is no event.
 const behindRecheck = 5 * time.Second
@@ -79,7 +83,12 @@ func (l *ledger) forget() {
 }
 
 // inherit continues where the ledger of the previous configuration has stopped.
-func (l *ledger) inherit(previous *ledger) { l.continueFrom(previous.snapshot()) }
+func (l *ledger) inherit(previous *ledger) {
+	l.continueFrom(previous.snapshot())
+	previous.mu.Lock()
+	defer previous.mu.Unlock()
+	l.newer = previous.newer
+}
 
 // factsOf returns what a listing says, apart from the ignored files.
 func (l *ledger) factsOf(found fileListing) (listed map[string]fact, ignored []*client.Node) {
@@ -156,7 +165,7 @@ func (l *ledger) mergeLocked(found fileListing, fates map[string]client.Fate) (c
 		shown := shownIn(listed, key)
 		fate, isAnswered := fates[l.dir+"/"+key]
 		f := before.settle(key, testimony{shown, fate, isAnswered, isOutdated}, l.ledgerRules)
-		if f.isWorthKeeping(shown, isOutdated) {
+		if l.isWorthKeeping(f, shown, isOutdated) {
 			l.record.Facts[key] = f
 		}
 		if known, isKnown := before.Facts[key]; isKnown && !known.Removed && f.Removed && f.Version != "" {
@@ -185,9 +194,10 @@ func (l *ledger) mergeLocked(found fileListing, fates map[string]client.Fate) (c
 
 // differ reports whether a reader could tell a fact from what the node shows.
 func (r ledgerRules) differ(f, shown fact) bool {
-	isMissing := f.Removed || r.isVoid(f.Value)
-	return !f.saysSame(shown) && (!isMissing || !shown.Removed)
+	return !f.saysSame(shown) && (!r.isMissing(f) || !r.isMissing(shown))
 }
+
+func (r ledgerRules) isMissing(f fact) bool { return f.Removed || r.isVoid(f.Value) }
 
 func (l *ledger) isSupersededLocked(key string, v version) bool {
 	return l.isSuperseded != nil && l.isSuperseded(key, v, l.record.Facts)
@@ -221,6 +231,19 @@ func (l *ledger) newerChanges() (all []reports.Change) {
 		all = append(all, reports.Change{Key: l.dir + "/" + key, Value: f.Value, Deleted: f.Removed})
 	}
 	return all
+}
+
+// values returns those of the facts, by key.
+func (l *ledger) values() map[string]string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	values := map[string]string{}
+	for key, f := range l.record.Facts {
+		if !f.Removed {
+			values[key] = f.Value
+		}
+	}
+	return values
 }
 
 // isUndeleted reports whether a restore has brought back a key.

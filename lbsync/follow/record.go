@@ -42,6 +42,9 @@ const (
 	partitionMemory = 7 * 24 * time.Hour
 )
 
+// maxClockError is how far a version may be ahead of this machine's clock without suspicion.
+const maxClockError = time.Minute
+
 func factOf(n *client.Node, outdated uint64) fact {
 	return fact{Version: versionOf(n, outdated), Value: n.Value, RestoredAt: n.Restored, SeenAt: time.Now()}
 }
@@ -68,21 +71,29 @@ func (f fact) contradicts(shown fact) bool { return !f.saysSame(shown) && shown.
 
 func (f fact) isRestored() bool { return !f.RestoredAt.IsZero() }
 
+// isRestoredAfter reports whether a value was restored after another change. The time of a restore has only milliseconds.
+func (f fact) isRestoredAfter(other fact) bool {
+	return f.isRestored() && !other.Version.time().Truncate(time.Millisecond).After(f.RestoredAt)
+}
+
 // isWorthKeeping reports whether some node may still contradict a fact. A restore may undo the removal of a directory days later.
-func (f fact) isWorthKeeping(shown fact, isOutdated bool) bool {
+func (r ledgerRules) isWorthKeeping(f, shown fact, isOutdated bool) bool {
 	switch {
-	case !f.Removed || !shown.Removed:
+	case !r.isMissing(f) || !shown.Removed:
 		return true
-	case isOutdated || f.WithDirectory:
+	case isOutdated || f.WithDirectory || !f.Removed:
 		return time.Since(f.SeenAt) < partitionMemory
 	}
 	return time.Since(f.SeenAt) < removalMemory
 }
 
+// isAhead reports whether a fact is from a clock that was ahead. If the registry has lost it, no change would beat it for that long.
+func (f fact) isAhead() bool { return time.Until(f.Version.time()) > maxClockError }
+
 // A testimony is what a node says about one key.
 type testimony struct {
 	shown fact
-	// fate is that of the ledger's fact, if the node was asked and could answer.
+	// fate is that of the ledger's fact. isAnswered is false if the node cannot say, and true with a zero fate until it has.
 	fate       client.Fate
 	isAnswered bool
 	isOutdated bool
@@ -96,21 +107,25 @@ func (r *record) settle(key string, t testimony, rules ledgerRules) fact {
 		known = fact{Version: shown.Version, Removed: true, SeenAt: time.Now()}
 		isKnown = true
 	}
+	isMoreExact := known.Version.isEstimated() || shown.Version > known.Version
+	isFleeting := rules.isFleeting != nil && rules.isFleeting(known.Value)
 	switch {
 	case !isKnown:
 		return shown
-	case known.saysSame(shown) && (shown.Version.isEstimated() || !known.Version.isEstimated() && shown.Version <= known.Version):
+	case known.saysSame(shown) && (shown.Version.isEstimated() || !isMoreExact):
 		return known
 	case !known.contradicts(shown):
 		return shown
-	case shown.isRestored() && rules.yieldsToRestore(known) && known.Version.time().Before(shown.RestoredAt.Add(time.Millisecond)):
+	case shown.isRestoredAfter(known) && rules.yieldsToRestore(key, known):
 		shown.IsUndeleted = true
 		return shown
 	case t.fate.Removal != "":
 		return fact{Version: version(t.fate.Removal), Removed: true, SeenAt: time.Now()}
 	case t.fate.IsReplaced && shown.Removed:
 		return fact{Version: known.Version, Removed: true, SeenAt: time.Now()}
-	case t.fate.IsReplaced, t.mustHaveReceived(known):
+	case t.fate.IsReplaced:
+		return shown
+	case t.shouldHaveReceived(known) && (isFleeting || !t.isAnswered && !shown.isRestored()):
 		return shown
 	}
 	return known
@@ -121,10 +136,11 @@ func (r *record) hasSeenEndOf(shown fact) bool {
 	return shown.isRestored() && r.Since.Before(shown.RestoredAt) && r.ListedAt.After(shown.Version.time())
 }
 
-// mustHaveReceived stands in for the fate at an older node. One that is cut off notices only after some seconds that it is outdated.
-func (t testimony) mustHaveReceived(known fact) bool {
+// shouldHaveReceived reports whether the node has had the time and the peers to receive a fact. That stands in for the fate at an older
+// node. One that is cut off notices only after some seconds that it is outdated.
+func (t testimony) shouldHaveReceived(known fact) bool {
 	isRecent := time.Since(known.SeenAt).Abs() < unnoticedLag
-	return !t.isAnswered && !t.isOutdated && !t.shown.isRestored() && !isRecent
+	return !t.isOutdated && !isRecent
 }
 
 // isFollowedBy reports whether an event is plainly later than the facts that it changes. Without a version, a client's write always is.
@@ -139,7 +155,7 @@ func (r *record) isFollowedBy(e event) bool {
 	isRestored := e.Kind == ChangeSet && !e.response.Node.Restored.IsZero()
 	return !isRestored && !slices.ContainsFunc(keys, func(key string) bool {
 		known, isKnown := r.Facts[key]
-		return isKnown && e.precedes(known)
+		return isKnown && e.precedes(known) && (!known.isAhead() || e.response.Outdated != 0)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/setting"
+	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
 
@@ -51,6 +52,7 @@ func TestSettle(t *testing.T) {
 		"an earlier value":                  {routeRules, green, older, "green"},
 		"a value before its removal":        {routeRules, removalOf(exact(5)), older, removed},
 		"a key that the node never had":     {drainRules, green, missing, "green"},
+		"a lost departure":                  {drainRules, valueOf(drain.Mark{Deadline: ago(5)}.Value(), exact(5)), missing, removed},
 		"a key with a later removal":        {drainRules, green, with(missing, client.Fate{Removal: string(exact(4))}), removed},
 		"a removal that the node forgot":    {drainRules, green, with(missing, client.Fate{IsReplaced: true}), removed},
 		"a clock that was set back":         {drainRules, removalOf(exact(-500)), with(older, client.Fate{IsReplaced: true}), "blue"},
@@ -112,7 +114,7 @@ func TestOldRemovalsAreForgotten(t *testing.T) {
 		"one that is older than a week": {old, missing, true, false},
 		"one that this node lacks":      {old, valueOf("x", exact(500)), true, true},
 	} {
-		if got := tt.removal.isWorthKeeping(tt.shown, tt.isOutdated); got != tt.want {
+		if got := drainRules.isWorthKeeping(tt.removal, tt.shown, tt.isOutdated); got != tt.want {
 			t.Errorf("%s is kept: %t", name, got)
 		}
 	}
@@ -126,6 +128,27 @@ func TestEarlierDeletionRemovesNoRoute(t *testing.T) {
 		l := &ledger{ledgerRules: routeRules, record: record{Facts: map[string]fact{"a.test": valueOf("green", setAt)}}}
 		if c := (upstream{ledger: l}).admitPast(deletion); c.Kind != want {
 			t.Errorf("%+v; want kind %d", c, want)
+		}
+	}
+}
+
+func TestChangeBeatsALostOneFromAWrongClock(t *testing.T) {
+	t.Parallel()
+	undrain := event{changeAt(ChangeDeleted, "h", atFirst), &client.Response{Node: &client.Node{Version: string(exact(1))}}}
+	for setAt, want := range map[version]bool{exact(0): false, exact(-500): true} {
+		r := record{Facts: map[string]fact{"h": valueOf("x", setAt)}}
+		if got := r.isFollowedBy(undrain); got != want {
+			t.Errorf("against %v, the undrain counts: %t", setAt.time(), got)
+		}
+	}
+}
+
+// The nodes would not confirm the name again, and visitors would not be redirected.
+func TestRestoreUndoesAllOfACertificatesRemoval(t *testing.T) {
+	t.Parallel()
+	for key, want := range map[string]bool{"confirmed/a.test": true, "added/a.test": true, "enabled": false} {
+		if got := certificateRules.yieldsToRestore(key, valueOf(https.No, exact(1))); got != want {
+			t.Errorf("%s yields: %t", key, got)
 		}
 	}
 }

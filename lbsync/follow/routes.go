@@ -69,7 +69,7 @@ func isRouteKey(key string) bool {
 var routeRules = ledgerRules{
 	ignores:         func(key string) bool { return !isRouteKey(key) },
 	isVoid:          func(string) bool { return false },
-	yieldsToRestore: func(f fact) bool { return f.Removed },
+	yieldsToRestore: isDeletion,
 	isSuperseded:    isOldTombstone,
 }
 
@@ -80,6 +80,18 @@ func isOldTombstone(key string, tombstone version, facts map[string]fact) bool {
 		known := facts[strings.TrimPrefix(key, route.Dir+"/")]
 		return !known.Removed && known.Version > tombstone
 	})
+}
+
+// withKept returns a snapshot's entries with the newer ones that the ledger has left out.
+func (r *Routes) withKept(entries route.Entries) route.Entries {
+	if r.mirror.ledger == nil {
+		return entries
+	}
+	entries = slices.Clone(entries)
+	for key, value := range r.mirror.ledger.values() {
+		entries = entries.Set(route.ParseEntry(key, value))
+	}
+	return entries
 }
 
 // Watch adds a signal with one slot for each change. Call it before the Follower runs.

@@ -53,7 +53,7 @@ func newSettings(o Options, ledgerFile string) *Settings {
 var settingRules = ledgerRules{
 	ignores:         isSettingQuestion,
 	isVoid:          func(value string) bool { return value == setting.Unset },
-	yieldsToRestore: func(f fact) bool { return f.Removed },
+	yieldsToRestore: isDeletion,
 }
 
 func isSettingQuestion(key string) bool {

@@ -15,7 +15,6 @@ import (
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -97,6 +96,12 @@ func (o *Operator) withHosts(ctx context.Context, targets []target, opts Undrain
 		return targets
 	}
 	marks, _ := o.marks(ctx) // Not all who may drain may list. Any other error comes again.
+	kept, _ := o.Kept(ctx)
+	for key, value := range kept {
+		if host, isMark := strings.CutPrefix(key, drain.Dir+"/"); isMark {
+			marks[target("/"+host)] = parseState(value, time.Now())
+		}
+	}
 	for _, t := range targets {
 		var hosts []target
 		if own := marks[t]; t.isMachine() && (opts.All || len(own.all()) == 0) {
@@ -167,11 +172,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 	}
 	s, resp, err := update(ctx, o.Client, string(t), end)
 	if err == nil && resp == nil && len(s.all()) == 0 {
-		if kept, isKept := o.keptByBalancers(ctx, t, opts.All); isKept {
-			s = kept
-			end(&s)
-			resp, err = o.endKept(ctx, t, s)
-		}
+		s, resp, err = o.endKept(ctx, t, s, end, opts.All)
 	}
 	if err != nil {
 		return nil, err
@@ -182,28 +183,24 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 	return s.all(), o.Done(Result{Key: string(t), Response: resp, Others: s.all()})
 }
 
-// keptByBalancers returns the mark that load balancers keep although the registry lacks it, as after a restore. With mayGuess, an empty
-// state stands for one that their lists have no room for.
-func (o *Operator) keptByBalancers(ctx context.Context, t target, mayGuess bool) (s state, isKept bool) {
-	members, _ := o.List(ctx, reports.MemberDir(o.Reports)) // Not all who may undrain may list.
-	for _, f := range members {
-		m, _ := reports.ParseMember(f.Value)
-		for _, c := range m.Newer {
-			if c.Key == drain.Key(string(t)) && !c.Deleted {
-				return parseState(c.Value, time.Now()), true
-			}
+// endKept applies an undrain to the mark that load balancers keep although the registry lacks it, as after a restore. Without one, it
+// returns the state that it was given. Not every load balancer reports, so with isForAll it deletes the mark in any case.
+func (o *Operator) endKept(ctx context.Context, t target, s state, end func(*state) bool, isForAll bool) (state, *client.Response, error) {
+	kept, _ := o.Kept(ctx) // Not all who may undrain may list.
+	value, isKept := kept[drain.Key(string(t))]
+	if !isKept {
+		if isForAll {
+			_, _ = deleteMissing(ctx, o.Client, string(t)) // Most likely there is no drain.
 		}
-		isKept = isKept || mayGuess && m.MoreNewer > 0
+		return s, nil, nil
 	}
-	return state{}, isKept
-}
-
-// endKept ends such a mark if none of its drains remains. The others are not written: a load balancer's list may be out of date.
-func (o *Operator) endKept(ctx context.Context, t target, remaining state) (*client.Response, error) {
-	if len(remaining.all()) > 0 {
-		return nil, nil //nolint:nilnil // There is nothing to write.
+	s = parseState(value, time.Now())
+	if !end(&s) {
+		return s, nil, nil
 	}
-	return deleteMissing(ctx, o.Client, string(t))
+	s.isUnsure = true // So it is deleted if it is empty.
+	resp, err := write(ctx, o.Client, string(t), s, nil)
+	return s, resp, err
 }
 
 // awaitBack waits until the hosts of some targets are healthy. It fails for those that another mark keeps out: their machine's or their own.

@@ -125,7 +125,7 @@ func TestResolve(t *testing.T) {
 	const before = "# lbsync route a blue\n"
 	for _, c := range []struct {
 		what, previous, operator, host string
-		removed                        bool
+		removed, undeleted             bool
 		want                           string
 		reason                         Reason
 	}{
@@ -162,13 +162,18 @@ func TestResolve(t *testing.T) {
 		{what: "a host after the registry's loss", previous: before, host: "green", want: before, reason: NotInRegistry},
 		{what: "a host after a removal", previous: before, host: "green", removed: true, want: "# lbsync route from a host: a green\n"},
 		{what: "a host against a host", previous: "# lbsync route from a host: a blue\n", host: "green", want: "# lbsync route from a host: a blue\n", reason: NotInRegistry},
+		{what: "a restored route", operator: "blue", undeleted: true, want: before},
+		{what: "a restored route to a service that has ended", operator: "dead", undeleted: true, reason: AwaitsHost},
+		{what: "a restored route in use", previous: "# lbsync route a dead\n", operator: "dead", undeleted: true, want: "# lbsync route a dead\n"},
 		{what: "a comment of the operator's", previous: "# route a blue\n"},
 		{what: "a host with shares", host: "blue=50 green=50", reason: InvalidTarget},
 	} {
 		from := Registry{Removed: map[Name]bool{"a": c.removed}}
 		for key, value := range map[string]string{"a": c.operator, "from_hosts/a": c.host} {
 			if value != "" {
-				from.Entries = from.Entries.Set(b.Limits.Apply(ParseEntry(key, value)))
+				e := b.Limits.Apply(ParseEntry(key, value))
+				e.IsUndeleted = c.undeleted
+				from.Entries = from.Entries.Set(e)
 			}
 		}
 		table := ReadComments([]byte(c.previous))

@@ -22,10 +22,13 @@ func (o Operator) Remove(ctx context.Context, name route.Name) error {
 	if err != nil {
 		return err
 	}
-	if err := o.checkExists(ctx, v, name); err != nil {
-		return err
+	lost := lostKeys(v, name)
+	if len(lost) == 0 {
+		if err := o.checkExists(ctx, v, name); err != nil {
+			return err
+		}
 	}
-	if err := o.remove(ctx, v, name); err != nil {
+	if err := o.remove(ctx, v, name, lost); err != nil {
 		return fmt.Errorf("failed to remove route %s: %w", name, err)
 	}
 	change := o.newChange(v, name, route.Target{})
@@ -37,11 +40,27 @@ func (o Operator) Remove(ctx context.Context, name route.Name) error {
 	return err
 }
 
+// lostKeys returns the keys of a name that only load balancers have, with their values.
+func lostKeys(v *snapshot.Routes, name route.Name) map[string]string {
+	lost := map[string]string{}
+	for _, m := range v.Members {
+		for _, c := range m.Newer {
+			if !c.Deleted && (c.Key == name.Key() || c.Key == name.HostKey()) {
+				lost[c.Key] = c.Value
+			}
+		}
+	}
+	if target := kept(v, name); len(lost)+len(v.Entries) == 0 && target != (route.Target{}) { // An older lbsync lists no keys.
+		lost[name.Key()] = target.String()
+	}
+	return lost
+}
+
 func (o Operator) checkExists(ctx context.Context, v *snapshot.Routes, name route.Name) error {
 	mayKeepMore := func(r route.Report) bool { // A report first lists the routes that it keeps.
 		return r.MoreProblems > 0 && len(r.Problems) > 0 && r.Problems[len(r.Problems)-1].Target != route.Target{}
 	}
-	if len(v.Entries) > 0 || kept(v, name) != (route.Target{}) || slices.ContainsFunc(v.Reports, mayKeepMore) {
+	if len(v.Entries) > 0 || slices.ContainsFunc(v.Reports, mayKeepMore) {
 		return nil
 	}
 	if _, wasRemoved, err := o.Get(ctx, name.TombstoneKey()); wasRemoved || err != nil && !errors.Is(err, snapshot.ErrIsDir) {
@@ -55,24 +74,22 @@ func noSuchRoute(name string) error {
 }
 
 // remove deletes the host's key before the operator's, which hides it: no request goes there in between.
-func (o Operator) remove(ctx context.Context, v *snapshot.Routes, name route.Name) error {
+func (o Operator) remove(ctx context.Context, v *snapshot.Routes, name route.Name, lost map[string]string) error {
 	if _, err := o.Client.Set(ctx, name.TombstoneKey(), "", client.SetOptions{TTL: route.TombstoneTTL}); err != nil {
 		return err
 	}
-	if target := kept(v, name); len(v.Entries) == 0 && target != (route.Target{}) {
-		// A node that is down may still have the route, and only a deletion beats that. The load balancers serve this target already.
-		if _, err := o.Client.Set(ctx, name.Key(), target.String(), client.SetOptions{}); err != nil {
-			return err
+	for _, key := range []string{name.HostKey(), name.Key()} {
+		value, isLost := lost[key]
+		exists := slices.ContainsFunc(v.Entries, func(e route.Entry) bool { return e.FromHost == (key == name.HostKey()) })
+		if isLost && !exists { // Only a later deletion beats it. The load balancers serve this target already.
+			if _, err := o.Client.Set(ctx, key, value, client.SetOptions{}); err != nil {
+				return err
+			}
 		}
-		return o.delete(ctx, name.Key())
-	}
-	for _, e := range slices.Backward(v.Entries) {
-		key := name.Key()
-		if e.FromHost {
-			key = name.HostKey()
-		}
-		if err := o.delete(ctx, key); err != nil {
-			return err
+		if isLost || exists {
+			if err := o.delete(ctx, key); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

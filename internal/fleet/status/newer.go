@@ -42,10 +42,15 @@ func (s *Status) addNewer() {
 	}
 }
 
-// keepsNewer reports whether [Status.addNewer] lists a route.
-func (s *Status) keepsNewer(name route.Name) bool {
-	isOfRoute := func(c reports.Change) bool { return c.Key == name.Key() }
-	return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return !b.Silent && slices.ContainsFunc(b.Newer, isOfRoute) })
+// listsAsNewer reports whether there are some routes, and [Status.addNewer] lists each of them.
+func (s *Status) listsAsNewer(names []route.Name) bool {
+	for _, name := range names {
+		isOfRoute := func(c reports.Change) bool { return c.Key == name.Key() }
+		if !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return !b.Silent && slices.ContainsFunc(b.Newer, isOfRoute) }) {
+			return false
+		}
+	}
+	return len(names) > 0
 }
 
 // describeChange says what a change is and how to repeat it. Both are empty if it needs no operator, or is another problem's subject.
@@ -61,20 +66,25 @@ func (s *Status) describeChange(c reports.Change) (what, action string) {
 	case https.Dir:
 		return describeHTTPS(c)
 	}
-	return describeKey(c)
+	return "", ""
 }
 
 func describeRoute(c reports.Change, key string) (what, action string) {
 	e := route.ParseEntry(key, c.Value)
 	name := string(e.Name)
 	switch {
-	case e.FromHost || e.Fault.Reason == route.InvalidName || e.Fault != (route.Fault{}) && !c.Deleted:
+	case e.Fault.Reason == route.InvalidName, e.Fault != route.Fault{} && !c.Deleted:
+		return c.Key + " is invalid", "Set the key to any value with " + command("set") + ", and delete it with " + command("rm") + "."
+	case c.Deleted && e.FromHost:
 		return describeKey(c)
 	case c.Deleted:
 		return "route " + name + " is removed", repeatWith(command("route", "rm", name))
 	}
 	words := append([]string{"route", "set", name}, strings.Fields(e.Target.String())...)
-	return "route " + name + " leads to " + e.Target.String(), repeatWith(command(words...))
+	if e.FromHost {
+		words = []string{"set", c.Key, c.Value}
+	}
+	return "route " + name + " leads to " + e.Target.String(), repeatOrEnd(command(words...), command("route", "rm", name))
 }
 
 func describeDrain(c reports.Change, key string, now time.Time) (what, action string) {
@@ -85,9 +95,11 @@ func describeDrain(c reports.Change, key string, now time.Time) (what, action st
 	m := drain.Parse(c.Value)
 	switch {
 	case c.Deleted || m.Over(now):
-		return key + " is no longer drained", repeatWith(undrain)
-	case !m.IsOrder(): // The mark of a machine that leaves ends by itself.
+		return key + " is no longer drained", "Repeat it with " + undrain + ", or drain it again."
+	case !m.IsOrder() && m.Order == "": // lbsync keeps the mark of a machine that leaves only for a short time.
 		return "", ""
+	case !m.IsOrder():
+		m = drain.Parse(m.Order)
 	}
 	var parts []drain.Mark
 	if json.Unmarshal([]byte(m.Parts), &parts) != nil {
@@ -99,7 +111,7 @@ func describeDrain(c reports.Change, key string, now time.Time) (what, action st
 			commands = append(commands, drainCommand(key, part, now))
 		}
 	}
-	return key + " is " + m.String(), "Repeat it with " + strings.Join(commands, " and ") + ", or end it with " + undrain + "."
+	return key + " is " + m.String(), repeatOrEnd(strings.Join(commands, " and "), undrain)
 }
 
 func drainCommand(key string, m drain.Mark, now time.Time) string {
@@ -109,6 +121,9 @@ func drainCommand(key string, m drain.Mark, now time.Time) string {
 	}
 	if m.Down {
 		words = append(words, "--down")
+	}
+	if m.CutAfter > 0 {
+		words = append(words, "--cut-after", (time.Duration(m.CutAfter) * time.Second).String())
 	}
 	if !m.Until.IsZero() {
 		words = append(words, "--for", (m.Until.Sub(now).Truncate(time.Minute) + time.Minute).String())
@@ -140,8 +155,8 @@ func describeHTTPS(c reports.Change) (what, action string) {
 	isCertificate := dir == https.IssuedDir || dir == https.UploadedDir
 	switch {
 	case c.Key == https.EnabledKey && c.Value == https.Yes:
-		return "HTTPS is enabled", repeatWith(command("https", "enable", "EMAIL"))
-	case dir == https.ConfirmedDir: // The nodes write it again.
+		return "HTTPS is enabled", "Repeat your " + command("https", "enable") + " with the same flags, before you renew certificates."
+	case dir == https.ConfirmedDir: // It follows the certificate.
 		return "", ""
 	case !isCertificate:
 		return describeKey(c)
@@ -150,7 +165,8 @@ func describeHTTPS(c reports.Change) (what, action string) {
 	case dir == https.UploadedDir:
 		return name + " has a newer HTTPS certificate", "Upload it again with " + command("https", "set", "CHAIN", "KEY") + "."
 	}
-	return name + " has a newer HTTPS certificate", "Get a new one with " + command("https", "renew", name) + "."
+	return name + " has a newer HTTPS certificate",
+		"Get a new one with " + command("https", "renew", name) + ". If it needs none, run " + command("https", "rm", name, "--force") + "."
 }
 
 func describeKey(c reports.Change) (what, action string) {
@@ -161,6 +177,10 @@ func describeKey(c reports.Change) (what, action string) {
 }
 
 func repeatWith(command string) string { return "Repeat it with " + command + "." }
+
+func repeatOrEnd(repeat, end string) string {
+	return "Repeat it with " + repeat + ", or end it with " + end + "."
+}
 
 // command returns a command line in quotes.
 func command(args ...string) string {

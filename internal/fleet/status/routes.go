@@ -134,7 +134,7 @@ func (s *Status) addRoutes() {
 		sortRoutes(s.Routes)
 	}
 	for _, p := range l.problems {
-		if kept := l.kept[p.Text]; kept != nil && !slices.ContainsFunc(kept, func(name route.Name) bool { return !s.keepsNewer(name) }) {
+		if s.listsAsNewer(l.kept[p.Text]) {
 			continue
 		}
 		for i := 0; p.Severity == Outage && i < len(l.routes) && l.routes[i].Health == Outage; i++ {

@@ -3,7 +3,7 @@ package main
 // mirrorMutants break how lbsync follows a prefix: in bursts, in the history and at an outdated node.
 var mirrorMutants = []mutant{
 	{"mirror: deletions after a node's crash are missed", "lbsync/follow/history.go", "!h.skipToOldest(err, upTo)", "true"},
-	{"mirror: an outdated older node undoes drains", "lbsync/follow/record.go", " && !t.isOutdated && ", " && "},
+	{"mirror: an outdated older node undoes drains", "lbsync/follow/record.go", "return !t.isOutdated && ", "return "},
 	{"mirror: an older node that was just cut off undoes drains", "lbsync/follow/record.go", " && !isRecent", " && (true || isRecent)"},
 	{"mirror: an older node's restarted leases count as new", "lbsync/follow/version.go", "n.ModifiedIndex <= outdated", "false"},
 	{"mirror: an older node's lead counts", "lbsync/follow/version.go", "estimatedVersion(time.Now()))", "\"z\")"},

@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
 
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/setting"
+	"rollcall/internal/fleet/snapshot"
 )
 
 // cases are the shortest scripts for faults that were found. Each is played with each node, since lbsync may use any.
@@ -71,6 +73,17 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(drainHost(s.drained), n)
 		s.loseAllNodes()
 		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
+	},
+	"the operator ends what the registry has lost": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained), n)
+		s.do(setRoute(preview, "red"), n)
+		s.loseAllNodes()
+		s.do(removeRoute(preview), n)
+		byMachine := undrainHost(s.drained, maintenance.UndrainOptions{})
+		byMachine.run = func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
+			return maintainer(from).Undrain(ctx, s.drained.name, maintenance.UndrainOptions{Wait: wait})
+		}
+		s.do(byMachine, n)
 	},
 }
 
