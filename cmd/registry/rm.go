@@ -99,8 +99,9 @@ const removedTime = 10 * time.Second
 
 // orderOut has load balancers let go of hosts that they would keep: held ones, and the last ones of a service.
 func orderOut(ctx context.Context, c *client.Client, hosts []string) error {
+	from := snapshot.Source{Client: c, Reports: config.DefaultReport}
 	for _, host := range hosts {
-		if _, err := maintenance.Add(ctx, c, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {
+		if _, err := maintenance.Add(ctx, from, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {
 			return err
 		}
 	}

@@ -44,7 +44,7 @@ type ledgerRules struct {
 	putsBack bool
 	// isSuperseded reports whether a later change of another key cancels an ignored key. It may be nil.
 	isSuperseded func(key string, v version, facts map[string]fact) bool
-	// savesDigests keeps long values out of the file. After a restart, the reader gets the digest of a value that the node lacks.
+	// savesDigests keeps long values out of the file. After a restart, those cannot be put back.
 	savesDigests bool
 }
 
@@ -177,7 +177,7 @@ func (l *ledger) mergeLocked(found fileListing, fates map[string]client.Fate) (c
 		if newer[key] && shown.Removed && (!isAnswered || fate.IsUnknown) {
 			corrected.unsure.keys[key] = momentOf(before.Index)
 		}
-		if !f.Removed && (f.saysSame(shown) || newer[key] && l.putsBack) {
+		if !f.Removed && (f.saysSame(shown) || newer[key] && l.putsBack && !l.isDigest(f.Value)) {
 			corrected.Entries = append(corrected.Entries, pool.Entry{Key: key, Value: f.Value})
 		}
 	}
@@ -228,7 +228,7 @@ func (l *ledger) newerChanges() (all []reports.Change) {
 		if l.savesDigests {
 			f.Value = shorten(f.Value)
 		}
-		all = append(all, reports.Change{Key: l.dir + "/" + key, Value: f.Value, Deleted: f.Removed})
+		all = append(all, reports.Change{Key: l.dir + "/" + key, Value: f.Value, Deleted: f.Removed, Version: string(f.Version)})
 	}
 	return all
 }

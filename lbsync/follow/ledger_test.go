@@ -460,13 +460,18 @@ func TestNewerChangesAreListed(t *testing.T) {
 	f, _ := n.follow(nil)
 	n.want(f, "a.test=green h0")
 	nodetest.WantSoon(t, n.stopFirst)
-	newer := func() string { return fmt.Sprint(f.Newer()) }
-	nodetest.Eventually(t, "[{/_drain/web/h0 x false} {/_routes/a.test green false}]", newer)
+	newer := func() (all string) {
+		for _, c := range f.Newer() {
+			all += c.Key + "=" + c.Value + " "
+		}
+		return all
+	}
+	nodetest.Eventually(t, "/_drain/web/h0=x /_routes/a.test=green ", newer)
 	n.want(f, "h0")
 
 	n.set("_routes/a.test", "green", n.second)
 	n.set("_drain/web/h0", "x", n.second)
-	nodetest.Eventually(t, "[]", newer)
+	nodetest.Eventually(t, "", newer)
 	n.want(f, "a.test=green h0")
 }
 

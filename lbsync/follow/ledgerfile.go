@@ -123,6 +123,10 @@ func digestOf(value string) string {
 	return digestPrefix + hex.EncodeToString(sum[:8])
 }
 
+func (r ledgerRules) isDigest(value string) bool {
+	return r.savesDigests && strings.HasPrefix(value, digestPrefix)
+}
+
 func shorten(value string) string {
 	if len(value) > maxSavedValue {
 		return digestOf(value)
@@ -139,11 +143,8 @@ func (r *record) shortenValues() {
 
 // restoreValuesLocked replaces the digests from the file by the listed values that match them.
 func (l *ledger) restoreValuesLocked(listed map[string]fact) {
-	if !l.savesDigests {
-		return
-	}
 	for key, f := range l.record.Facts {
-		if strings.HasPrefix(f.Value, digestPrefix) && f.Value == digestOf(listed[key].Value) {
+		if l.isDigest(f.Value) && f.Value == digestOf(listed[key].Value) {
 			f.Value = listed[key].Value
 			l.record.Facts[key] = f
 		}

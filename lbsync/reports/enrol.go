@@ -74,7 +74,7 @@ func (r *Reporter) newer() (listed []Change, more int) {
 	}
 	room := maxNewerBytes
 	for _, c := range r.Newer() {
-		if size := len(c.Key) + len(c.Value); size <= room {
+		if size := len(c.Key) + len(c.Value) + len(c.Version); size <= room {
 			listed = append(listed, c)
 			room -= size
 		} else {

@@ -50,6 +50,14 @@ type Change struct {
 	// Value is only a digest for a certificate.
 	Value   string `json:"value,omitempty"`
 	Deleted bool   `json:"deleted,omitempty"`
+	// Version is that of the change. For a deletion, it may be that of what it has deleted.
+	Version string `json:"version"`
+}
+
+// SaysSame reports whether two changes leave a key in the same state.
+func (c Change) SaysSame(other Change) bool {
+	other.Version = c.Version
+	return c == other
 }
 
 // MemberDir is the directory of all members, below that of the reports. No prefix has this name there.

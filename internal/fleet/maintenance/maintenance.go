@@ -92,7 +92,7 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 	o.warnIfLast(ctx, targets)
 	var written []*client.Response
 	for _, t := range targets {
-		resp, err := Add(ctx, o.Client, string(t), opts.Mark, opts.For)
+		resp, err := Add(ctx, o.Source, string(t), opts.Mark, opts.For)
 		if err == nil {
 			err = o.done(t, resp, opts.Mark.Reason)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/machines"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
@@ -107,7 +108,7 @@ func join(drains []drain.Mark) drain.Mark {
 
 // read returns the state of a key or machine, and the mark's key if there is one.
 func read(ctx context.Context, c *client.Client, key string) (state, *client.Node, error) {
-	resp, err := c.Get(ctx, drain.Key(key), client.GetOptions{})
+	resp, err := c.Get(ctx, drain.Key(key), client.GetOptions{Versions: true})
 	switch {
 	case client.IsNotFound(err):
 		refusal, _ := errors.AsType[*client.Error](err)
@@ -120,15 +121,38 @@ func read(ctx context.Context, c *client.Client, key string) (state, *client.Nod
 	return parseState(resp.Node.Value, time.Now()), resp.Node, nil
 }
 
+// readLatest is read with the newer state that load balancers keep, if any. After a restore, a deploy would otherwise end a drain that
+// the registry has lost, or renew one that has ended.
+func readLatest(ctx context.Context, from snapshot.Source, key string) (state, *client.Node, error) {
+	all, _ := from.Kept(ctx) // Not all who may drain may list.
+	s, old, err := read(ctx, from.Client, key)
+	kept, isKept := all[drain.Key(key)]
+	if err != nil || !isKept || old != nil && (old.Version == "" || old.Version > kept.Version) {
+		return s, old, err
+	}
+	if old == nil {
+		fates, _ := from.Client.Fates(ctx, map[string]string{kept.Key: kept.Version}) // An older node cannot say.
+		if fate, isKnown := fates[kept.Key]; !isKnown || fate.Removal != "" || fate.IsReplaced {
+			return s, nil, nil
+		}
+	}
+	s = state{}
+	if !kept.Deleted {
+		s = parseState(kept.Value, time.Now())
+	}
+	s.isUnsure = old == nil
+	return s, old, nil
+}
+
 // update changes the state of a key or machine by compare-and-swap, and returns the new one. change may be called several times, and
 // reports whether to write. The answer is nil if nothing was written.
-func update(ctx context.Context, c *client.Client, key string, change func(*state) bool) (state, *client.Response, error) {
+func update(ctx context.Context, from snapshot.Source, key string, change func(*state) bool) (state, *client.Response, error) {
 	for lost := 0; ; {
-		s, old, err := read(ctx, c, key)
+		s, old, err := readLatest(ctx, from, key)
 		if err != nil || !change(&s) {
 			return s, nil, err
 		}
-		resp, err := write(ctx, c, key, s, old)
+		resp, err := write(ctx, from.Client, key, s, old)
 		switch {
 		case client.IsTestFailed(err) || client.IsExists(err) || client.IsNotFound(err):
 		case client.IsOutcomeUnknown(err) && ctx.Err() == nil && lost+1 < writeAttempts:
@@ -166,18 +190,29 @@ func deleteMissing(ctx context.Context, c *client.Client, key string) (*client.R
 	return c.Delete(ctx, drain.Key(key), client.DeleteOptions{PrevValue: ended})
 }
 
+// EndAll ends every drain of a key or machine, also one that only load balancers have.
+func EndAll(ctx context.Context, c *client.Client, key string) error {
+	_, err := c.Delete(ctx, drain.Key(key), client.DeleteOptions{})
+	if client.IsNotFound(err) {
+		_, err = deleteMissing(ctx, c, key)
+	}
+	return err
+}
+
 // Add drains a key or machine as of now and for a time; 0 is for good. It replaces a drain with the same reason, and a departure. Drains
 // with other reasons stay. It returns the registry's answer.
-func Add(ctx context.Context, c *client.Client, key string, d drain.Mark, life time.Duration) (*client.Response, error) {
-	return add(ctx, c, key, d, life, func(s *state) bool {
+func Add(ctx context.Context, from snapshot.Source, key string, d drain.Mark, life time.Duration) (*client.Response, error) {
+	return add(ctx, from, key, d, life, func(s *state) bool {
 		s.departure = nil
 		return true
 	})
 }
 
 // add is [Add] if prepare agrees. Otherwise the answer is nil.
-func add(ctx context.Context, c *client.Client, key string, d drain.Mark, life time.Duration, prepare func(*state) bool) (*client.Response, error) {
-	s, resp, err := update(ctx, c, key, func(s *state) bool {
+func add(
+	ctx context.Context, from snapshot.Source, key string, d drain.Mark, life time.Duration, prepare func(*state) bool,
+) (*client.Response, error) {
+	s, resp, err := update(ctx, from, key, func(s *state) bool {
 		if !prepare(s) {
 			return false
 		}
@@ -194,7 +229,7 @@ func add(ctx context.Context, c *client.Client, key string, d drain.Mark, life t
 	// The end is by the registry's clock, which is right more often than that of an operator's machine.
 	m := drain.Parse(resp.Node.Value)
 	m.Until = resp.Node.Expiration.Truncate(time.Second)
-	corrected, err := c.Set(ctx, drain.Key(key), m.Value(), client.SetOptions{TTL: life, PrevValue: resp.Node.Value})
+	corrected, err := from.Client.Set(ctx, drain.Key(key), m.Value(), client.SetOptions{TTL: life, PrevValue: resp.Node.Value})
 	if client.IsTestFailed(err) || client.IsNotFound(err) || client.IsOutcomeUnknown(err) && ctx.Err() == nil {
 		return resp, nil
 	}

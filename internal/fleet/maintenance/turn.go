@@ -424,7 +424,7 @@ func (t *turn) take(ctx context.Context) error {
 		var occupied error
 		taken := &taking{}
 		t.taken[one] = taken
-		resp, err := add(ctx, t.Client, string(one), t.opts.Mark, t.opts.For, func(s *state) bool {
+		resp, err := add(ctx, t.Source, string(one), t.opts.Mark, t.opts.For, func(s *state) bool {
 			if i := slices.IndexFunc(s.drains, hasReason(t.opts.Mark.Reason)); i >= 0 && !t.isOwn(s.drains[i]) {
 				taken.replaced = []drain.Mark{s.drains[i]}
 			}
@@ -443,7 +443,7 @@ func (t *turn) take(ctx context.Context) error {
 func (t *turn) extend(ctx context.Context) error {
 	until := time.Now().UTC().Add(t.opts.Wait)
 	for _, one := range t.targets {
-		s, _, err := update(ctx, t.Client, string(one), func(s *state) bool {
+		s, _, err := update(ctx, t.Source, string(one), func(s *state) bool {
 			i := slices.IndexFunc(s.drains, t.isOwn)
 			if i >= 0 {
 				s.drains[i].Turn = until
@@ -465,7 +465,7 @@ func (t *turn) takeBack(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimTTL)
 	defer cancel()
 	for one, taken := range t.taken {
-		_, _, err := update(ctx, t.Client, string(one), func(s *state) bool {
+		_, _, err := update(ctx, t.Source, string(one), func(s *state) bool {
 			removed := s.remove(t.isOwn)
 			if removed {
 				s.drains = append(s.drains, taken.replaced...)

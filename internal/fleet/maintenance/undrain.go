@@ -15,7 +15,6 @@ import (
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/drain"
 	"rollcall/lbsync/pool"
-	"rollcall/registry/client"
 )
 
 // UndrainOptions refine [Operator.Undrain]. Without Reason and All it ends the operator's own drains, or else the only one.
@@ -73,7 +72,7 @@ func (o *Operator) withDrain(ctx context.Context, targets []target, reason strin
 		return targets
 	}
 	return slices.DeleteFunc(slices.Clone(targets), func(t target) bool {
-		s, _, _ := read(ctx, o.Client, string(t)) // An error comes again.
+		s, _, _ := readLatest(ctx, o.Source, string(t)) // An error comes again.
 		return len(s.all()) == 0 || reason != "" && !slices.ContainsFunc(s.drains, hasReason(reason))
 	})
 }
@@ -97,9 +96,9 @@ func (o *Operator) withHosts(ctx context.Context, targets []target, opts Undrain
 	}
 	marks, _ := o.marks(ctx) // Not all who may drain may list. Any other error comes again.
 	kept, _ := o.Kept(ctx)
-	for key, value := range kept {
-		if host, isMark := strings.CutPrefix(key, drain.Dir+"/"); isMark {
-			marks[target("/"+host)] = parseState(value, time.Now())
+	for key, c := range kept {
+		if host, isMark := strings.CutPrefix(key, drain.Dir+"/"); isMark && !c.Deleted {
+			marks[target("/"+host)] = parseState(c.Value, time.Now())
 		}
 	}
 	for _, t := range targets {
@@ -156,7 +155,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		}
 	}
 	hadOwn := false // Also at an earlier attempt, whose answer was lost.
-	end := func(s *state) bool {
+	s, resp, err := update(ctx, o.Source, string(t), func(s *state) bool {
 		switch {
 		case opts.Reason != "":
 			return s.remove(hasReason(opts.Reason))
@@ -169,38 +168,17 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		}
 		s.drains, s.departure = nil, nil
 		return true
-	}
-	s, resp, err := update(ctx, o.Client, string(t), end)
-	if err == nil && resp == nil && len(s.all()) == 0 {
-		s, resp, err = o.endKept(ctx, t, s, end, opts.All)
-	}
+	})
 	if err != nil {
 		return nil, err
 	}
-	if s.isUnsure && resp == nil {
+	if opts.All && resp == nil { // A load balancer that does not report may keep a drain.
+		_, _ = deleteMissing(ctx, o.Client, string(t))
+	}
+	if s.isUnsure && resp == nil && len(s.all()) == 0 {
 		o.warnf("the node may have missed a drain of %s, because other nodes are down; if the host stays out of service, undrain it with --all", t)
 	}
 	return s.all(), o.Done(Result{Key: string(t), Response: resp, Others: s.all()})
-}
-
-// endKept applies an undrain to the mark that load balancers keep although the registry lacks it, as after a restore. Without one, it
-// returns the state that it was given. Not every load balancer reports, so with isForAll it deletes the mark in any case.
-func (o *Operator) endKept(ctx context.Context, t target, s state, end func(*state) bool, isForAll bool) (state, *client.Response, error) {
-	kept, _ := o.Kept(ctx) // Not all who may undrain may list.
-	value, isKept := kept[drain.Key(string(t))]
-	if !isKept {
-		if isForAll {
-			_, _ = deleteMissing(ctx, o.Client, string(t)) // Most likely there is no drain.
-		}
-		return s, nil, nil
-	}
-	s = parseState(value, time.Now())
-	if !end(&s) {
-		return s, nil, nil
-	}
-	s.isUnsure = true // So it is deleted if it is empty.
-	resp, err := write(ctx, o.Client, string(t), s, nil)
-	return s, resp, err
 }
 
 // awaitBack waits until the hosts of some targets are healthy. It fails for those that another mark keeps out: their machine's or their own.

@@ -161,6 +161,12 @@ func (r Report) FaultOf(name Name) Fault {
 	return Fault{}
 }
 
+// Ignores reports whether the load balancer sends no request by an operator's route: it keeps a newer one, or waits for a host.
+func (r Report) Ignores(e Entry) bool {
+	reason := r.FaultOf(e.Name).Reason
+	return !e.FromHost && (reason == NotInRegistry || reason == AwaitsHost)
+}
+
 // Table returns the routes that the load balancer has for the entries of the registry, as far as the report shows them.
 func (r Report) Table(entries Entries) Table {
 	var kept Table
@@ -171,7 +177,7 @@ func (r Report) Table(entries Entries) Table {
 		}
 	}
 	slices.SortFunc(kept, func(a, b Rule) int { return strings.Compare(string(a.Name), string(b.Name)) })
-	checked := slices.Clone(entries)
+	checked := slices.DeleteFunc(slices.Clone(entries), r.Ignores)
 	for i, e := range checked {
 		checked[i] = r.Limits.Apply(e)
 	}

@@ -206,20 +206,6 @@ func (s Source) Balancers(ctx context.Context) ([]Balancer, error) {
 	return r.balancers(), err
 }
 
-// Kept returns the values that reporting load balancers keep although the registry lacks them, by key.
-func (s Source) Kept(ctx context.Context) (map[string]string, error) {
-	all, err := s.Balancers(ctx)
-	kept := map[string]string{}
-	for _, b := range all {
-		for _, c := range b.Newer {
-			if !b.Silent && !c.Deleted {
-				kept[c.Key] = c.Value
-			}
-		}
-	}
-	return kept, err
-}
-
 func (r *reported) balancers() []Balancer {
 	all := make([]Balancer, len(r.roster))
 	for i, e := range r.roster {

@@ -15,6 +15,15 @@ type HTTPS struct {
 	Reports []https.Report
 	// Silent are the load balancers whose report is missing. Older are those that take routes, and whose lbsync does not know certificates.
 	Silent, Older []reports.Member
+
+	keepers []reports.Member // those that keep newer changes
+}
+
+// KeepsNewer reports whether a report's load balancer has a later value of a key than the registry.
+func (v *HTTPS) KeepsNewer(r https.Report, key string) bool {
+	return slices.ContainsFunc(v.keepers, func(m reports.Member) bool {
+		return m.ID == r.Member && slices.ContainsFunc(m.Newer, func(c reports.Change) bool { return c.Key == key })
+	})
 }
 
 // NewHTTPS takes the files of [https.Dir], of [https.ReportDir], and of [reports.MemberDir]. A previous value saves work, and may be nil.
@@ -45,6 +54,9 @@ func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
 func (v *HTTPS) addMember(m reports.Member) {
 	wrote := func(r https.Report) bool {
 		return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
+	}
+	if len(m.Newer) > 0 {
+		v.keepers = append(v.keepers, m)
 	}
 	if m.Ended || !m.HTTPS { // Its last report lasts until its TTL is over.
 		v.Reports = slices.DeleteFunc(v.Reports, func(r https.Report) bool { return r.Member != "" && wrote(r) })

@@ -217,7 +217,7 @@ func (s Source) addMarks(ctx context.Context, snap *Snapshot, all services, isSh
 	for _, one := range all {
 		one.Marks = snap.Marks
 	}
-	for _, f := range l.files {
+	for _, f := range withKeptMarks(l.files, snap.Roster) {
 		key := strings.TrimPrefix(f.Key, drain.Dir)
 		snap.Marks[key] = f.Value
 		all.above(key, func(one *Service, name string) { one.Drained = append(one.Drained, name) })

@@ -24,6 +24,7 @@ func (s *Status) addNewer() {
 			continue
 		}
 		for _, c := range b.Newer {
+			c.Version = "" // Load balancers may differ only in that.
 			keepers.add(c, b.Name)
 		}
 		if b.MoreNewer > 0 {

@@ -162,7 +162,9 @@ func (c cause) action() string {
 	switch c.Reason {
 	case route.NoHealthyHost:
 		return `Run "registry hosts", then fix or undrain the hosts. Or change the route with "registry route set".`
-	case route.UnknownService, route.AwaitsHost:
+	case route.AwaitsHost:
+		return `Register a host of the service. Or change the route with "registry route set", or remove it with "registry route rm".`
+	case route.UnknownService:
 		return `Register a host of the service, and check services in lbsync.yaml. Or change the route with "registry route set".`
 	case route.InvalidName:
 		return `Remove the key with "registry rm", and use "registry route set".`

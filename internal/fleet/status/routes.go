@@ -70,7 +70,10 @@ func newRouteList(v *snapshot.Routes) *routeList {
 	found := findings{reports: l.reports}
 	for _, state := range RouteStates(&running) {
 		r := Route{RouteState: state, Health: found.add(state)}
-		if l.addLeads(&r, r.Target); len(r.Problems) > 0 {
+		if l.isFollowed(state) {
+			l.addLeads(&r, r.Target)
+		}
+		if len(r.Problems) > 0 {
 			r.Note = r.Problems[0].String()
 		}
 		for _, p := range r.Problems {
@@ -82,6 +85,12 @@ func newRouteList(v *snapshot.Routes) *routeList {
 	l.problems = found.problems()
 	l.kept = found.kept()
 	return l
+}
+
+// isFollowed reports whether some load balancer may send requests to the registry's target of a route.
+func (l *routeList) isFollowed(s RouteState) bool {
+	e := route.Entry{Route: route.Route{Name: s.Name, FromHost: s.FromHost}}
+	return len(l.reports) == 0 || len(l.silent) > 0 || slices.ContainsFunc(l.reports, func(r route.Report) bool { return !r.Ignores(e) })
 }
 
 func (l *routeList) addLeads(r *Route, target route.Target) {

@@ -57,7 +57,11 @@ func (b SiteBalancer) isOverdue(now time.Time) bool {
 func (s *Site) addBalancers(v *snapshot.HTTPS, routes *snapshot.Routes) {
 	takers := v.For(s.Wanted, routes)
 	for _, r := range takers.Reports {
-		s.Balancers = append(s.Balancers, s.atReporting(r))
+		b := s.atReporting(r)
+		if b.State == Installing && v.KeepsNewer(r, s.Wanted.Key) {
+			b.Reason = `it keeps a newer certificate; see "registry status"`
+		}
+		s.Balancers = append(s.Balancers, b)
 	}
 	for _, m := range takers.Older {
 		s.Balancers = append(s.Balancers, s.atOlder(m, routes.ReportOf(m).Stopped, v.Account != ""))

@@ -155,7 +155,7 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 	change := &plan{
 		Title: "Drain the machine " + host.Machine, key: drain.Key(host.Machine), host: key, AsksReason: true,
 		apply: func(ctx context.Context, c *client.Client) error {
-			_, err := maintenance.Add(ctx, c, host.Machine, mark, 0)
+			_, err := maintenance.Add(ctx, p.sourceFor(c), host.Machine, mark, 0)
 			return err
 		},
 	}

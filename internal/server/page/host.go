@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -133,18 +134,20 @@ func (p *Page) streamHost(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+// sourceFor returns the registry as the sender of a change may read it.
+func (p *Page) sourceFor(c *client.Client) snapshot.Source {
+	return snapshot.Source{Client: c, Reports: string(p.opts.Reports)}
+}
+
 // changeHost drains a host, or ends that.
 func (p *Page) changeHost(w http.ResponseWriter, r *http.Request) {
 	key := r.PostFormValue("key")
 	err := p.change(r, func(ctx context.Context, c *client.Client) (err error) {
 		switch r.PostFormValue("do") {
 		case "drain":
-			_, err = maintenance.Add(ctx, c, key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
+			_, err = maintenance.Add(ctx, p.sourceFor(c), key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
 		case "undrain":
-			_, err = c.Delete(ctx, drain.Key(cmp.Or(r.PostFormValue("machine"), key)), client.DeleteOptions{})
-			if client.IsNotFound(err) {
-				err = nil // Somebody else was faster.
-			}
+			err = maintenance.EndAll(ctx, c, cmp.Or(r.PostFormValue("machine"), key))
 		default:
 			err = errors.New("invalid action: expected drain or undrain")
 		}

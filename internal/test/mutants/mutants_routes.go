@@ -39,7 +39,8 @@ var routeMutants = []mutant{
 	{"routes: dots pass a location of nginx", "lbsync/nginx/routes.go", `|/\.\.?(?:[/?]|$)|`, "|"},
 	{"routes: one that nginx refuses holds up the hosts", "lbsync/internal/router/fileoutlet.go", "return ctx.Err() == nil && len(s.held) > 0", "clear(o.refused.held); return false"},
 	{"routes: a wait accepts a denied change", "internal/fleet/routing/judge.go", "answer.Target == route.Target{} && ", ""},
-	{"routes: a removal uncovers a host's route", "internal/fleet/routing/remove.go", "slices.Backward(v.Entries)", "v.Entries"},
+	{"routes: a removal uncovers a host's route", "internal/fleet/routing/remove.go",
+		"{name.HostKey(), name.Key()}", "{name.Key(), name.HostKey()}"},
 	{"routes: the later of two hosts wins", "internal/fleet/routing/claim.go", "PrevExist: client.PrevAbsent", ""},
 }
 

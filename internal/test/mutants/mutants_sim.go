@@ -15,7 +15,7 @@ var simMutants = []mutant{
 		"yieldsToRestore: isDeletion", "yieldsToRestore: drainRules.yieldsToRestore"},
 	{"simulation: a restore brings back a stopped host", "lbsync/follow/source.go", "l.restored[key] = true", "_ = key"},
 	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
-	{"simulation: an undrain overlooks a kept drain", "internal/fleet/maintenance/undrain.go", "if !isKept {", "if true || !isKept {"},
+	{"simulation: an undrain overlooks a kept drain", "internal/fleet/maintenance/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
 	{"simulation: a drain overlooks a silent load balancer", "internal/fleet/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
 	{"simulation: a route's wait overlooks a silent load balancer", "internal/fleet/routing/wait.go",
 		"answers = append(answers, wait.Silent(m))", "_ = m"},

@@ -9,6 +9,7 @@ import (
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/lbsync/pool"
 )
 
 // cases are the shortest scripts for faults that were found. Each is played with each node, since lbsync may use any.
@@ -16,7 +17,7 @@ var cases = map[string]func(s *site, n *registryNode){
 	"a failover after a power failure": func(s *site, n *registryNode) {
 		s.cutPower()
 		s.heal()
-		s.do(drainHost(s.drained), n)
+		s.do(drainHost(s.drained, "deploy"), n)
 		s.do(setRoute(shop, "green"), n)
 		n.crash(true)
 		other := s.others(n)[0]
@@ -37,14 +38,14 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(setRoute(shop, "blue"), s.others(n)[0])
 	},
 	"a node that was just cut off": func(s *site, n *registryNode) {
-		for _, c := range []command{setBalance(setting.SourceIP), drainHost(s.drained), setRoute(shop, "green"), uploadCertificate()} {
+		for _, c := range []command{setBalance(setting.SourceIP), drainHost(s.drained, "deploy"), setRoute(shop, "green"), uploadCertificate()} {
 			s.moveToStaleNode(n, c)
 			s.restartLbsync(s.balancers[0], true)
 			time.Sleep(settleTime)
 		}
 	},
 	"a restore": func(s *site, n *registryNode) {
-		s.do(drainHost(s.drained), n)
+		s.do(drainHost(s.drained, "deploy"), n)
 		s.do(setRoute(preview, "red"), n)
 		s.saveBackup()
 		for _, c := range []command{
@@ -58,24 +59,41 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.promise("route "+preview, "red")
 	},
 	"an undrain while lbsync changes its node": func(s *site, n *registryNode) {
-		s.do(drainHost(s.drained), n)
+		s.do(drainHost(s.drained, "deploy"), n)
 		n.crash(true)
 		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), s.others(n)[0])
 	},
 	"a load balancer without lbsync": func(s *site, n *registryNode) {
-		for _, c := range []command{setRoute(shop, "green"), drainHost(s.drained), unsetBalance(), uploadCertificate()} {
+		for _, c := range []command{setRoute(shop, "green"), drainHost(s.drained, "deploy"), unsetBalance(), uploadCertificate()} {
 			s.silence(s.balancers[0], false, c, s.drawOpposite(c), c)
 			s.heal()
 			s.hurry(c, n)
 		}
 	},
 	"a deploy ends a drain that the registry has lost": func(s *site, n *registryNode) {
-		s.do(drainHost(s.drained), n)
+		s.do(drainHost(s.drained, "deploy"), n)
 		s.loseAllNodes()
 		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
 	},
+	"a deploy after a restore renews no drain that has ended": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained, "kernel"), n)
+		s.saveBackup()
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.loseAllNodes()
+		s.do(drainHost(s.drained, "deploy"), n)
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
+	},
+	"a deploy after a restore ends no other drain": func(s *site, n *registryNode) {
+		s.saveBackup()
+		s.do(drainHost(s.drained, "disk"), n)
+		s.loseAllNodes()
+		s.do(drainHost(s.drained, "deploy"), n)
+		endOfDeploy := undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"})
+		endOfDeploy.value = string(pool.Drain)
+		s.do(endOfDeploy, n)
+	},
 	"the operator ends what the registry has lost": func(s *site, n *registryNode) {
-		s.do(drainHost(s.drained), n)
+		s.do(drainHost(s.drained, "deploy"), n)
 		s.do(setRoute(preview, "red"), n)
 		s.loseAllNodes()
 		s.do(removeRoute(preview), n)

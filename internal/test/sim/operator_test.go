@@ -58,10 +58,10 @@ func router(from snapshot.Source, wait time.Duration) routing.Operator {
 	return routing.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(routing.Change) error { return nil }}
 }
 
-func drainHost(h *host) command {
-	return command{h.subject(), string(pool.Drain), "drain " + h.key() + " --reason deploy",
+func drainHost(h *host, reason string) command {
+	return command{h.subject(), string(pool.Drain), "drain " + h.key() + " --reason " + reason,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
-			return maintainer(from).Drain(ctx, h.key(), maintenance.DrainOptions{Mark: drain.Mark{Reason: "deploy"}, Wait: wait})
+			return maintainer(from).Drain(ctx, h.key(), maintenance.DrainOptions{Mark: drain.Mark{Reason: reason}, Wait: wait})
 		}}
 }
 
@@ -117,7 +117,7 @@ func (s *site) drawCommand() command {
 	case 3:
 		return pick(s, setRoute(preview, pick(s, services...)), removeRoute(preview))
 	case 4, 5:
-		return drainHost(s.drained)
+		return drainHost(s.drained, "deploy")
 	case 6, 7:
 		return undrainHost(s.drained, pick(s, maintenance.UndrainOptions{All: true}, maintenance.UndrainOptions{Reason: "deploy"}))
 	case 8:
