@@ -168,7 +168,7 @@ func (l *ledger) mergeLocked(found fileListing, fates map[string]client.Fate) (c
 		if l.isWorthKeeping(f, shown, isOutdated) {
 			l.record.Facts[key] = f
 		}
-		if known, isKnown := before.Facts[key]; isKnown && !known.Removed && f.Removed && f.Version != "" {
+		if known, isKnown := before.Facts[key]; isKnown && !known.Removed && f.Removed && !f.Version.isEstimated() {
 			corrected.deleted = append(corrected.deleted, key)
 		}
 		if l.differ(f, shown) {

@@ -94,7 +94,9 @@ func (l *link) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if !l.batches {
 		query.Del("batch")
+		query.Del("versions")
 		r.URL.RawQuery = query.Encode()
+		r.URL.Path = strings.Replace(r.URL.Path, "/v1/fates", "/v1/unknown", 1)
 	}
 	resp, err := l.node.RoundTrip(r)
 	if err == nil && l.isOutdated.Load() {
@@ -120,16 +122,20 @@ type prefixKind struct {
 	inEffect func(f *follow.Follower, n int, wasInEffect bool) bool
 	// holds is true if an entry stays in effect when it is gone without a cause.
 	holds bool
+	// hasLedger is true if lbsync asks a node with versions what has become of a missing entry.
+	hasLedger bool
 }
 
 var prefixKinds = []prefixKind{
 	{name: "service", key: "/web/h%d", value: addressOf, inEffect: isInPoolOf("web"), holds: true},
 	{name: "wildcard", key: "/services/api/h%d", value: addressOf, inEffect: isInPoolOf("api"), holds: true},
 	{name: "narrow token", key: "/services/api/h%d", value: addressOf, inEffect: isInPoolOf("api"), holds: true, forbidden: "/services"},
-	{name: "drains", key: "/_drain/web/h%d", value: func(int) string { return "x" }, inEffect: isDrained},
-	{name: "routes", key: "/_routes/h%d.test", value: func(int) string { return "web" }, inEffect: isRouted, holds: true},
-	{name: "settings", key: "/_service-settings/h%d/sticky", value: func(int) string { return "cookie" }, inEffect: isSticky, holds: true},
+	{name: "drains", key: "/_drain/web/h%d", value: always("x"), inEffect: isDrained, hasLedger: true},
+	{name: "routes", key: "/_routes/h%d.test", value: always("web"), inEffect: isRouted, holds: true, hasLedger: true},
+	{name: "settings", key: "/_service-settings/h%d/sticky", value: always("cookie"), inEffect: isSticky, holds: true, hasLedger: true},
 }
+
+func always(value string) func(int) string { return func(int) string { return value } }
 
 func addressOf(n int) string { return fmt.Sprint("192.0.2.1:", 1+n) }
 
@@ -287,6 +293,17 @@ func (r *mirrorRig) wantToStay(inEffect bool, from, to int, lasting time.Duratio
 		r.want(inEffect, from, to, 0)
 		time.Sleep(lasting / 50)
 	}
+}
+
+// wantWithoutHistory checks entries whose deletions the history has lost. They are held, unless their versions show that they were deleted.
+func (r *mirrorRig) wantWithoutHistory(from, to int, lasting time.Duration) {
+	r.Helper()
+	if r.kind.hasLedger && r.first.batches {
+		r.want(false, from, to, r.toRead(to-from))
+		r.wantToStay(false, from, to, lasting)
+		return
+	}
+	r.wantToStay(r.kind.holds, from, to, lasting)
 }
 
 // toRead returns how long it may take to learn the causes of some changes. Without batches, each costs a round trip.

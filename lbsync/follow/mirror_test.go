@@ -100,7 +100,7 @@ var situations = []struct {
 		r.churn(r.first, historySize)
 		r.set(r.first, 500, 501)
 		r.want(true, 500, 501, 200*time.Millisecond)
-		r.wantToStay(r.kind.holds, 20, 420, 2*time.Minute)
+		r.wantWithoutHistory(20, 420, 2*time.Minute)
 	}},
 	{"deletions after a lost place", func(r *mirrorRig) { // As at a node that has crashed, whose history begins again.
 		r.second.cut()
@@ -111,7 +111,7 @@ var situations = []struct {
 		r.remove(r.first, 220, 420)
 		r.first.isCut.Store(false)
 		r.want(false, 220, 420, retryPause+r.toRead(historySize))
-		r.wantToStay(r.kind.holds, 20, 220, 10*time.Second)
+		r.wantWithoutHistory(20, 220, 10*time.Second)
 	}},
 	{"a change of node", func(r *mirrorRig) {
 		r.remove(r.second, 20, 420)

@@ -99,7 +99,7 @@ type testimony struct {
 	isOutdated bool
 }
 
-// settle returns the fact that stands after a listing. A removal without a version has no known cause.
+// settle returns the fact that stands after a listing. A removal without an exact version has no known cause.
 func (r *record) settle(key string, t testimony, rules ledgerRules) fact {
 	shown := t.shown
 	known, isKnown := r.Facts[key]
@@ -125,6 +125,8 @@ func (r *record) settle(key string, t testimony, rules ledgerRules) fact {
 		return fact{Version: known.Version, Removed: true, SeenAt: time.Now()}
 	case t.fate.IsReplaced:
 		return shown
+	case t.shouldHaveReceived(known) && !t.isAnswered && shown.Removed: // An outdated node must not bring it back.
+		return fact{Version: estimatedVersion(time.Now()), Removed: true, SeenAt: time.Now()}
 	case t.shouldHaveReceived(known) && (isFleeting || !t.isAnswered && !shown.isRestored()):
 		return shown
 	}
