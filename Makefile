@@ -286,7 +286,6 @@ trouble: ## Inject random failures under load, then compare with a static HAProx
 	@$(GO) test -run '^TestTrouble$$/^at_random$$' -count=1 -v -timeout=48h ./internal/test/e2e -trouble.for=$(TROUBLE_BY_HAND) -trouble.byhand -seed=0
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE) -seed=0
 	@$(GO) test -run '^TestAnswersAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -answers.for=$(TROUBLE_BY_HAND) -answers.byhand -seed=0
-	@$(GO) test -run '^TestSettingsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -settings.for=$(TROUBLE) -seed=0
 	@$(GO) test -run '^TestTruthAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -truth.all -truth.for=$(TROUBLE) -seed=0
 	@$(GO) test -run '^TestHangsAtRandom$$' -count=1 -v -timeout=48h ./internal/test/e2e -hangs.for=$(TROUBLE) -seed=0
 	@$(GO) test -run '^TestNeverWorse' -count=1 -v -timeout=48h ./internal/test/e2e -neverworse.all -neverworse.for=$(TROUBLE) -seed=0

@@ -20,39 +20,39 @@ func TestMachineWithoutEntries(t *testing.T) {
 	first, last := c.site.Nodes[0], c.site.Nodes[2]
 
 	removed := hosts[1]
-	for removed.open.Load() == 0 {
-		go c.balancers[0].visit(t.Context(), hangPatience)
+	for removed.Open.Load() == 0 {
+		go post(t.Context(), c.site.balancers[0], hangPatience)
 		time.Sleep(20 * time.Millisecond)
 	}
-	_, err := c.site.Run(t.Context(), "rm", removed.key, "--endpoints", first.URL)
+	_, err := c.site.Run(t.Context(), "rm", removed.Key, "--endpoints", first.URL)
 	must(t, err)
-	if state := c.drainMachine(first, removed.name, "2s"); state != "timeout" {
+	if state := c.drainMachine(first, removed.Name, "2s"); state != "timeout" {
 		t.Errorf("a removed machine with an open request is %s", state)
 	}
 	for _, h := range hosts {
-		h.hurries.Store(true)
+		h.Hurries.Store(true)
 	}
 
 	c.cut(c.nodes[2:], c.nodes[:2])
 	atFirst, atLast := c.clientOf(first), c.clientOf(last)
-	late := newCountingHost(t, c.site.Prefix(c.site.Services[0]), len(hosts))
-	nodetest.Set(t, atFirst, late.key, late.addr)
+	late := c.site.startUnlisted(t, "", len(hosts))
+	nodetest.Set(t, atFirst, late.Key, late.Addr())
 	pollSlowly(t, hangPatience, "both sides miss a node", func() bool { return isOutdated(t, atFirst) && isOutdated(t, atLast) })
 	if state := c.drainMachine(first, "unknown", "15s"); state != "gone" {
 		t.Errorf("where all balancers answer, an unknown machine is %s", state)
 	}
-	if state := c.drainMachine(last, late.name, "2s"); state != "timeout" || !c.balancers[0].reaches(t.Context(), late) {
+	if state := c.drainMachine(last, late.Name, "2s"); state != "timeout" || !reaches(t.Context(), c.site.balancers[0], late) {
 		t.Errorf("at a node that is cut off, a machine that should get requests is %s", state)
 	}
 
 	result := make(chan string)
-	go func() { result <- c.drainMachine(last, late.name, "2m") }()
+	go func() { result <- c.drainMachine(last, late.Name, "2m") }()
 	for _, n := range c.nodes {
 		n.dropNothing()
 	}
 	state := <-result
-	for _, b := range c.balancers {
-		if isServed := b.reaches(t.Context(), late); state != "gone" || isServed {
+	for _, b := range c.site.balancers {
+		if isServed := reaches(t.Context(), b, late); state != "gone" || isServed {
 			t.Errorf("after the partition the machine is %s; requests from %s: %t", state, b.Name, isServed)
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/reports"
 )
@@ -30,8 +29,7 @@ var (
 // A troubledCluster has three nodes, a HAProxy and an nginx.
 type troubledCluster struct {
 	*lab
-	site      *testsite.Site
-	balancers []keptBalancer
+	site *site
 	// How many waits have ended with "safe to stop", with "healthy", and with a silent balancer.
 	stopped, healthy, silent atomic.Int64
 }
@@ -52,8 +50,8 @@ func TestAnswersAtRandom(t *testing.T) {
 	if lane != nil {
 		group.Go(func() { c.troubleRoute(calm, lane) })
 	}
-	for i, b := range c.balancers {
-		group.Go(func() { b.visitAtRandom(t.Context(), calm, random(i)) })
+	for i, b := range c.site.balancers {
+		group.Go(func() { visitAtRandom(t.Context(), b, calm, random(i)) })
 	}
 	for i, h := range hosts[1:] { // The first one stays, so that none is the last.
 		group.Go(func() { c.deploy(calm, random(10+i), h) })
@@ -84,24 +82,22 @@ func startTroubledNodes(t *testing.T, byHand bool) *troubledCluster {
 	return c
 }
 
-func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*countingHost) {
+func newTroubledCluster(t *testing.T) (c *troubledCluster, hosts []*host) {
 	t.Helper()
 	c = startTroubledNodes(t, *answersHand)
 	for i, check := range []string{"/ready", ""} {
-		b := joinKeptBalancer(t, c.site, fmt.Sprint("lb", 1+i), check)
+		b := c.site.joinChecking(t, fmt.Sprint("lb", 1+i), check)
 		must(t, b.Configure(fmt.Sprintf("endpoints: [%q, %q]", c.site.Nodes[i].URL, c.site.Nodes[2].URL)))
 		if !*answersHand {
 			must(t, b.Configure(laneLimits))
 		}
 		must(t, b.Start(t.Context()))
-		c.balancers = append(c.balancers, b)
 	}
 	for i := range 5 {
-		hosts = append(hosts, newCountingHost(t, c.site.Prefix(c.site.Services[0]), i))
-		nodetest.Set(t, c.site.Client, hosts[i].key, hosts[i].addr)
+		hosts = append(hosts, c.site.list(t, c.site.startUnlisted(t, "", i)))
 	}
 	for _, n := range c.site.Nodes { // All of them know both balancers.
-		_, err := c.site.Run(t.Context(), "applied", hosts[0].key, "--healthy", "--min=2", "--endpoints", n.URL)
+		_, err := c.site.Run(t.Context(), "applied", hosts[0].Key, "--healthy", "--min=2", "--endpoints", n.URL)
 		must(t, err)
 	}
 	return c, hosts
@@ -120,7 +116,7 @@ func (c *troubledCluster) command(r *rand.Rand, args ...string) (code int, said 
 // startLane has agents that wait for a dead lbsync, and clients without kept connections, which a reload of nginx would close.
 func (c *troubledCluster) startLane(r *rand.Rand) *routeLane {
 	l := &routeLane{
-		site: c.site, balancers: []*testsite.Balancer{c.balancers[0].Balancer, c.balancers[1].Balancer}, patience: c.patience(), rand: r,
+		site: c.site, patience: c.patience(), rand: r,
 		host:    troubleHostOptions{ip: c.subnet + ".254", agent: fmt.Sprintf("{check_interval: 200ms, check_timeout: 5s, drain_timeout: %v}", c.patience())},
 		command: func(args ...string) (int, string) { return c.command(r, args...) },
 	}
@@ -164,7 +160,7 @@ func pauseUpTo(calm time.Time, r *rand.Rand, least, most time.Duration) bool {
 }
 
 // visitAtRandom sends some 30 requests a second, one in ten of them slow.
-func (b keptBalancer) visitAtRandom(ctx context.Context, calm time.Time, r *rand.Rand) {
+func visitAtRandom(ctx context.Context, b *testsite.Balancer, calm time.Time, r *rand.Rand) {
 	var visitors sync.WaitGroup
 	defer visitors.Wait()
 	for pauseUpTo(calm, r, 0, 60*time.Millisecond) {
@@ -172,7 +168,7 @@ func (b keptBalancer) visitAtRandom(ctx context.Context, calm time.Time, r *rand
 		if r.IntN(10) == 0 {
 			lasts = time.Duration(r.Int64N(int64(time.Second)))
 		}
-		visitors.Go(func() { b.visit(ctx, lasts) })
+		visitors.Go(func() { post(ctx, b, lasts) })
 	}
 }
 
@@ -200,7 +196,7 @@ func (c *troubledCluster) troubleNetwork(calm time.Time, r *rand.Rand) {
 // nodes are down.
 func (c *troubledCluster) killLbsyncs(calm time.Time, r *rand.Rand) {
 	for least := reports.TTL + 5*time.Second; pauseUpTo(calm, r, 6*time.Second, 12*time.Second); least = time.Duration(r.IntN(4)/3) * reports.TTL {
-		b := c.balancers[r.IntN(len(c.balancers))]
+		b := c.site.balancers[r.IntN(len(c.site.balancers))]
 		switch isKilled := r.IntN(2) == 0; {
 		case least == 0 && r.IntN(2) == 0:
 			c.restartWithoutNodes(calm, r, b)
@@ -218,7 +214,7 @@ func (c *troubledCluster) killLbsyncs(calm time.Time, r *rand.Rand) {
 	}
 }
 
-func (c *troubledCluster) restartWithoutNodes(calm time.Time, r *rand.Rand, b keptBalancer) {
+func (c *troubledCluster) restartWithoutNodes(calm time.Time, r *rand.Rand, b *testsite.Balancer) {
 	c.note("the lbsync of %s restarts while all nodes are down", b.Name)
 	for _, n := range c.site.Nodes {
 		endService(c.t, n.Service, syscall.SIGKILL)
@@ -232,36 +228,36 @@ func (c *troubledCluster) restartWithoutNodes(calm time.Time, r *rand.Rand, b ke
 }
 
 // deploy takes a host out and puts it back, again and again.
-func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *countingHost) {
+func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *host) {
 	for time.Now().Before(calm) && !c.t.Failed() {
-		out := [][]string{{"drain", h.key, "--wait=4s"}}
-		back := [][]string{{"undrain", h.key, "--wait=4s"}}
+		out := [][]string{{"drain", h.Key, "--wait=4s"}}
+		back := [][]string{{"undrain", h.Key, "--wait=4s"}}
 		if r.IntN(3) == 0 {
-			out = [][]string{{"rm", h.key}, {"applied", h.key, "--gone", "--timeout=4s"}}
-			back = [][]string{{"set", h.key, h.addr}, {"applied", h.key, "--healthy", "--timeout=4s"}}
+			out = [][]string{{"rm", h.Key}, {"applied", h.Key, "--gone", "--timeout=4s"}}
+			back = [][]string{{"set", h.Key, h.Addr()}, {"applied", h.Key, "--healthy", "--timeout=4s"}}
 		}
 		said := c.insist(r, out)
-		open, before := h.open.Load(), h.visits.Load()
+		open, before := h.Open.Load(), h.Visits.Load()
 		c.stopped.Add(1)
 		isRestarted := r.IntN(2) == 0 // Otherwise it is put back so soon that earlier reports are still on their way.
 		if isRestarted {
-			h.failsCheck.Store(true)
+			h.SetUnready(true)
 			// HAProxy checks a drained host, and has it down at the latest before a third check.
-			for n, end := h.failedChecks.Load()+3, time.Now().Add(answersTimeout); len(out) == 1 && h.failedChecks.Load() < n && time.Now().Before(end); {
+			for n, end := h.FailedChecks.Load()+3, time.Now().Add(answersTimeout); len(out) == 1 && h.FailedChecks.Load() < n && time.Now().Before(end); {
 				time.Sleep(10 * time.Millisecond)
 			}
-			time.AfterFunc(time.Duration(r.Int64N(int64(2*time.Second))), func() { h.failsCheck.Store(false) })
+			time.AfterFunc(time.Duration(r.Int64N(int64(2*time.Second))), func() { h.SetUnready(false) })
 		} else {
 			pauseUpTo(calm, r, 0, 500*time.Millisecond)
 		}
-		if late := h.visits.Load() - before; open+late > 0 {
-			c.t.Errorf("%s had %d requests and got %d more after %s", h.name, open, late, said)
+		if late := h.Visits.Load() - before; open+late > 0 {
+			c.t.Errorf("%s had %d requests and got %d more after %s", h.Name, open, late, said)
 		}
 		said = c.insist(r, back)
 		c.healthy.Add(1)
-		for _, b := range c.balancers {
-			if !b.reaches(c.t.Context(), h) {
-				c.t.Errorf("%s gets no request from %s after %s", h.name, b.Name, said)
+		for _, b := range c.site.balancers {
+			if !reaches(c.t.Context(), b, h) {
+				c.t.Errorf("%s gets no request from %s after %s", h.Name, b.Name, said)
 			}
 		}
 	}

@@ -2,7 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
-	"io"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"testing"
@@ -31,14 +31,14 @@ var routeCases = []routeCase{
 	{name: "says down", at: anyKind, make: func(s *answersSite) { s.set(`"state":"down"`) }, other: true, health: "degraded", shift: 4},
 	{name: "is terminating", at: anyKind, make: func(s *answersSite) { s.set(`"state":"drain"`) }, other: true, health: "degraded", shift: 4},
 	{name: "drained", at: anyKind, make: (*answersSite).drain, other: true, health: "degraded", shift: 4},
-	{name: "fails the check", at: withChecks, make: func(s *answersSite) { s.host.failsCheck.Store(true) }, other: true, health: "degraded", shift: 4},
+	{name: "fails the check", at: withChecks, make: func(s *answersSite) { s.host.SetUnready(true) }, other: true, health: "degraded", shift: 4},
 	{
 		name: "has a closed port", at: anyKind, other: true, health: "degraded", shift: 4,
-		make: func(s *answersSite) { nodetest.Set(s.t, s.site.Client, s.host.key, "127.0.3.2:"+lbtest.FreePort(s.t)) },
+		make: func(s *answersSite) { nodetest.Set(s.t, s.Client, s.host.Key, "127.0.3.2:"+lbtest.FreePort(s.t)) },
 	},
 	{
 		name: "says down, and the other side is drained", at: anyKind, canary: true, health: "degraded", shift: 4,
-		make: func(s *answersSite) { s.set(`"state":"down"`); s.succeeds(s.t, "drain", s.other.key) },
+		make: func(s *answersSite) { s.set(`"state":"down"`); s.mustRun(s.t, "drain", s.other.Key) },
 	},
 }
 
@@ -46,7 +46,7 @@ var routeCases = []routeCase{
 func testRouteAnswers(t *testing.T, kind, check string) {
 	t.Helper()
 	s := newAnswersSite(t, testsite.Options{Services: []string{"web", "canary"}}, check)
-	must(t, s.Start(t.Context()))
+	must(t, s.lb.Start(t.Context()))
 	for _, want := range routeCases {
 		if slices.Contains(want.at, kind) {
 			t.Run(want.name, func(t *testing.T) {
@@ -62,9 +62,9 @@ func testRouteAnswers(t *testing.T, kind, check string) {
 // resetRoute gives each side its share. Both get requests as soon as the wait says so.
 func (s *answersSite) resetRoute(t *testing.T) {
 	t.Helper()
-	s.restore(t, s.other)
-	s.restore(t, s.host)
-	s.succeeds(t, "route", "set", laneName, "web=50", "canary=50", "--wait", answersTimeout.String())
+	s.repair(t, s.other)
+	s.repair(t, s.host)
+	s.mustRun(t, "route", "set", laneName, "web=50", "canary=50", "--wait", answersTimeout.String())
 	if canary, other, failed := s.visitRoute(t); canary == 0 || other == 0 || failed > 0 {
 		t.Fatalf("after the wait, the canary has %d requests, the other side %d, and %d fail", canary, other, failed)
 	}
@@ -73,20 +73,16 @@ func (s *answersSite) resetRoute(t *testing.T) {
 // visitRoute sends a request from each of 40 addresses, and counts which host answers.
 func (s *answersSite) visitRoute(t *testing.T) (canary, other, failed int) {
 	t.Helper()
-	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	fromAnywhere(c)
 	for range 40 {
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://127.0.0.1:"+s.Port, http.NoBody)
-		must(t, err)
-		r.Host = laneName
-		resp, err := c.Do(r)
-		must(t, err)
-		name, err := io.ReadAll(resp.Body)
-		must(t, err, resp.Body.Close())
-		switch string(name) {
-		case s.host.name:
+		v := testsite.Visitor{IP: testsite.VisitorIP(rand.N(64_000)), Name: laneName, Method: http.MethodPost, Timeout: answersTimeout}
+		visit := v.Visit(t.Context(), s.lb.Port)
+		if visit.Status == 0 {
+			t.Fatal(visit.Body)
+		}
+		switch visit.Result {
+		case s.host.Name:
 			canary++
-		case s.other.name:
+		case s.other.Name:
 			other++
 		default:
 			failed++
@@ -99,7 +95,7 @@ func (s *answersSite) visitRoute(t *testing.T) (canary, other, failed int) {
 func (s *answersSite) routeHealth(t *testing.T) string {
 	t.Helper()
 	var status struct{ Routes []struct{ Health string } }
-	out, _ := s.site.Command(t.Context(), "status", "--json").Output() // Problems set the exit code.
+	out, _ := s.Command(t.Context(), "status", "--json").Output() // Problems set the exit code.
 	if err := json.Unmarshal(out, &status); err != nil || len(status.Routes) != 1 {
 		t.Fatalf("%v in %s", err, out)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"regexp"
 	"slices"
@@ -25,10 +24,10 @@ const answersTimeout = 30 * time.Second
 
 // An answersSite has one balancer, the host that all questions are about, and one more.
 type answersSite struct {
-	keptBalancer
-	site        *testsite.Site
+	*site
+	lb          *testsite.Balancer
 	t           *testing.T // of the present case
-	host, other *countingHost
+	host, other *host
 }
 
 // A hostCase says what has to be true of the host, and what each command and the page have to say then.
@@ -37,7 +36,7 @@ type hostCase struct {
 	at   []string // balancers
 	make func(*answersSite)
 
-	getsRequests, hasRequest bool
+	failsCheck, getsRequests, hasRequest bool
 	// traffic is what explain and status say; word is what pool and the page say; why is the balancer's last line there.
 	traffic, word, why string
 	// The exit codes of applied, without a flag, with --healthy and with --gone.
@@ -64,11 +63,11 @@ var hostCases = []hostCase{
 		hasRequest: true, traffic: "draining", word: "drain", why: "sends it no new requests", applied: 5, healthy: 5, gone: 5,
 	},
 	{
-		name: "fails the check", at: withChecks, make: func(s *answersSite) { s.host.failsCheck.Store(true) },
+		name: "fails the check", at: withChecks, make: func(*answersSite) {}, failsCheck: true,
 		traffic: "unhealthy", word: "unhealthy", why: "fails the health check", healthy: 5, gone: 5,
 	},
 	{
-		name: "a replica", at: []string{"database"}, make: func(s *answersSite) { s.host.failsCheck.Store(true) },
+		name: "a replica", at: []string{"database"}, make: func(*answersSite) {}, failsCheck: true,
 		traffic: "standby", word: "standby", why: "as a replica", healthy: 5, gone: 5,
 	},
 	{
@@ -76,7 +75,7 @@ var hostCases = []hostCase{
 		traffic: "standby", word: "standby", why: "as a backup", gone: 5,
 	},
 	{
-		name: "a backup that is needed", at: withChecks, make: func(s *answersSite) { s.set(`"backup":true`); s.other.failsCheck.Store(true) },
+		name: "a backup that is needed", at: withChecks, make: func(s *answersSite) { s.set(`"backup":true`); s.other.SetUnready(true) },
 		getsRequests: true, traffic: "active", word: "up", why: "sends it requests", gone: 5,
 	},
 	{
@@ -85,13 +84,13 @@ var hostCases = []hostCase{
 	},
 	{
 		name: "says down, and is the last", at: anyKind, make: func(s *answersSite) {
-			nodetest.Set(s.t, s.site.Client, drain.Key(s.other.key), "")
+			nodetest.Set(s.t, s.Client, drain.Key(s.other.Key), "")
 			s.set(`"state":"down"`)
 		}, getsRequests: true, traffic: "active", word: "held", why: "sends it requests", healthy: 5, gone: 5,
 	},
 	{
 		name: "drained while lbsync is dead", at: anyKind, make: func(s *answersSite) {
-			endService(s.t, s.Lbsync, syscall.SIGKILL)
+			endService(s.t, s.lb.Lbsync, syscall.SIGKILL)
 			s.drain()
 		}, getsRequests: true, word: "drain", why: "stopped reporting", applied: 5, healthy: 5, gone: 7,
 	},
@@ -116,26 +115,49 @@ func TestOneAnswer(t *testing.T) {
 // newAnswersSite has not started its load balancer. The host is one of the last service, and the other one of the first.
 func newAnswersSite(t *testing.T, o testsite.Options, check string) *answersSite {
 	t.Helper()
-	site := startSite(t, o)
+	s := startSite(t, o)
 	return &answersSite{
-		site: site, keptBalancer: joinKeptBalancer(t, site, "lb1", check),
-		host:  newCountingHost(t, site.Prefix(site.Services[len(site.Services)-1]), 1),
-		other: newCountingHost(t, site.Prefix(site.Services[0]), 0),
+		site:  s,
+		lb:    s.joinChecking(t, "lb1", check),
+		host:  s.startUnlisted(t, s.Services[len(s.Services)-1], 1),
+		other: s.startUnlisted(t, s.Services[0], 0),
 	}
+}
+
+// startUnlisted starts the host fe0, fe1 and so on. It has an IP of its own and a key, but no entry and no agent.
+func (s *site) startUnlisted(t *testing.T, service string, number int) *host {
+	t.Helper()
+	h := startHost(t, testsite.AppOptions{Name: fmt.Sprint("fe", number), Service: service, IP: fmt.Sprint("127.0.3.", 1+number)})
+	h.Key = s.keyOf(h)
+	return h
+}
+
+// joinChecking joins an HAProxy that checks a path, or an nginx if that is empty.
+func (s *site) joinChecking(t *testing.T, name, path string) *testsite.Balancer {
+	t.Helper()
+	b := s.joinBalancer(t, testsite.BalancerOptions{Name: name, Nginx: path == ""})
+	if path != "" {
+		must(t, b.Configure(fmt.Sprintf("services: {%s: {http_check: {path: %s}}}", s.Services[0], path)))
+	}
+	if path != "" && len(s.Services) > 1 {
+		must(t, b.Configure("services: {others: {http_check: {path: "+path+"}}}"))
+	}
+	return b
 }
 
 func testOneAnswer(t *testing.T, kind, check string) {
 	t.Helper()
 	s := newAnswersSite(t, testsite.Options{ByHand: kind == "by hand"}, check)
 	if check == "" { // "lbsync init" keeps what an operator's upstream did, and that never failed open.
-		must(t, s.Configure("services: {web: {fail_open: true}}"))
+		must(t, s.lb.Configure("services: {web: {fail_open: true}}"))
 	}
-	must(t, s.Start(t.Context()))
+	must(t, s.lb.Start(t.Context()))
 	for _, want := range hostCases {
 		if slices.Contains(want.at, kind) && !t.Failed() {
 			t.Run(want.name, func(t *testing.T) {
 				s.reset(t)
 				s.t = t
+				s.host.SetUnready(want.failsCheck)
 				want.make(s)
 				s.verify(t, want)
 			})
@@ -146,70 +168,48 @@ func testOneAnswer(t *testing.T, kind, check string) {
 // reset puts both hosts into service. They get requests as soon as undrain says so.
 func (s *answersSite) reset(t *testing.T) {
 	t.Helper()
-	for _, h := range []*countingHost{s.other, s.host} {
-		s.restore(t, h)
-		if !s.reaches(t.Context(), h) {
-			t.Fatalf("%s is called healthy, and gets no request", h.name)
+	for _, h := range []*host{s.other, s.host} {
+		s.repair(t, h)
+		if !reaches(t.Context(), s.lb, h) {
+			t.Fatalf("%s is called healthy, and gets no request", h.Name)
 		}
 	}
 }
 
-// restore makes a host healthy again, and waits until the load balancers say so.
-func (s *answersSite) restore(t *testing.T, h *countingHost) {
+// repair makes a host healthy again, and waits until the load balancers say so.
+func (s *answersSite) repair(t *testing.T, h *host) {
 	t.Helper()
-	h.failsCheck.Store(false)
-	nodetest.Set(t, s.site.Client, h.key, h.addr)
-	s.succeeds(t, "undrain", h.key)
-	s.succeeds(t, "applied", h.key, "--healthy")
-}
-
-func (s *answersSite) ask(ctx context.Context, args ...string) (code int, output string) {
-	return outcome(s.site.Command(ctx, args...))
-}
-
-func (s *answersSite) succeeds(t *testing.T, args ...string) {
-	t.Helper()
-	_, err := s.site.Run(t.Context(), args...)
-	must(t, err)
-}
-
-// page returns a page of the node, as an administrator sees it.
-func (s *answersSite) page(t *testing.T, path string) string {
-	t.Helper()
-	c := http.Client{Transport: &http.Transport{TLSClientConfig: s.site.TLS.Clone(), DisableKeepAlives: true}}
-	resp, err := c.Get(s.site.Nodes[0].URL + path)
-	must(t, err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	must(t, err)
-	return string(text)
+	h.SetUnready(false)
+	s.list(t, h)
+	s.mustRun(t, "undrain", h.Key)
+	s.mustRun(t, "applied", h.Key, "--healthy")
 }
 
 func (s *answersSite) set(field string) {
-	nodetest.Set(s.t, s.site.Client, s.host.key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.addr, field))
+	nodetest.Set(s.t, s.Client, s.host.Key, fmt.Sprintf(`{"addr":%q,%s}`, s.host.Addr(), field))
 }
 
-func (s *answersSite) drain() { s.succeeds(s.t, "drain", s.host.key) }
+func (s *answersSite) drain() { s.mustRun(s.t, "drain", s.host.Key) }
 
 // hold has the host work on a request until the test ends.
 func (s *answersSite) hold() {
 	t := s.t
 	var visitors sync.WaitGroup
 	t.Cleanup(func() {
-		s.host.hurries.Store(true)
+		s.host.Hurries.Store(true)
 		visitors.Wait()
-		s.host.hurries.Store(false)
+		s.host.Hurries.Store(false)
 	})
-	s.other.hurries.Store(true)
+	s.other.Hurries.Store(true)
 	answered := make(chan struct{}, 1)
 	answered <- struct{}{}
 	lbtest.Eventually(t, answersTimeout, "the host has a request", func() bool {
 		select {
 		case <-answered: // by the other host
-			visitors.Go(func() { s.visit(context.WithoutCancel(t.Context()), time.Hour); answered <- struct{}{} })
+			visitors.Go(func() { post(context.WithoutCancel(t.Context()), s.lb, time.Hour); answered <- struct{}{} })
 		default:
 		}
-		return s.host.open.Load() > 0
+		return s.host.Open.Load() > 0
 	})
 }
 
@@ -232,20 +232,20 @@ func (s *answersSite) verify(t *testing.T, want hostCase) {
 			limit = answersTimeout
 		}
 		waits.Go(func() {
-			if got, out := s.ask(t.Context(), "applied", s.host.key, flag, "--timeout", limit.String()); got != code {
+			if got, out := s.ask(t.Context(), "applied", s.host.Key, flag, "--timeout", limit.String()); got != code {
 				t.Errorf("applied %s: exit code %d, want %d: %s", flag, got, code, out)
 			}
 		})
 	}
 	waits.Wait()
 	if want.name == "a replica" {
-		if code, out := s.ask(t.Context(), "undrain", s.host.key, "--wait", answersTimeout.String()); code != 0 {
+		if code, out := s.ask(t.Context(), "undrain", s.host.Key, "--wait", answersTimeout.String()); code != 0 {
 			t.Errorf("undrain --wait: %d: %s", code, out)
 		}
 	}
-	before, has := s.host.visits.Load(), s.host.open.Load() > 0
-	s.reaches(t.Context(), s.host)
-	if gets := s.host.visits.Load() > before; gets != want.getsRequests || has != want.hasRequest {
+	before, has := s.host.Visits.Load(), s.host.Open.Load() > 0
+	reaches(t.Context(), s.lb, s.host)
+	if gets := s.host.Visits.Load() > before; gets != want.getsRequests || has != want.hasRequest {
 		t.Errorf("the host gets requests: %v, has one: %v", gets, has)
 	}
 }
@@ -258,34 +258,34 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 			wrong = append(wrong, fmt.Sprintf("%s: %q is to match: %v\n%s", who, pattern, is, text))
 		}
 	}
-	page := s.page(t, "/ui/host?key="+s.host.key)
+	page := s.page(t, "/ui/host?key="+s.host.Key)
 	expect("the page", page, `<dt>State<dd[^>]*>`+want.word, true)
 	expect("the page", page, `You can stop it now`, want.word == "drain" && want.gone == 0)
 	if wrong != nil { // Each further answer costs a process.
 		return wrong
 	}
 	isSilent := want.traffic == ""
-	_, pool := s.ask(t.Context(), "pool", s.site.Prefix(s.site.Services[0]))
+	_, pool := s.ask(t.Context(), "pool", s.Prefix(s.Services[0]))
 	expect("pool", pool, `(?m)^fe1 +\S+ +`+want.word+` `, true)
 	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1 \S+(  |$)`, want.getsRequests && !isSilent) // without a remark
 	expect("pool", pool, `(?m)^fe1 .* lb1 \S+ \(unknown\)`, isSilent)
 	if wrong != nil {
 		return wrong
 	}
-	_, why := s.ask(t.Context(), "why", s.host.key)
-	if s.host.failsCheck.Load() { // The cause follows with the next traffic report.
+	_, why := s.ask(t.Context(), "why", s.host.Key)
+	if want.failsCheck { // The cause follows with the next traffic report.
 		why = regexp.MustCompile(`.*: failed check: .*503.*\n$`).ReplaceAllString(why, "")
 	}
 	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
 	if isSilent {
 		return wrong
 	}
-	_, explained := s.ask(t.Context(), "lbsync", "explain", s.host.key, "--status", "http://"+s.Status)
+	_, explained := s.ask(t.Context(), "lbsync", "explain", s.host.Key, "--status", "http://"+s.lb.Status)
 	expect("explain", explained, cmp.Or(sentences[want.traffic], want.traffic+`: `), true)
-	_, status := s.ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.Status)
-	expect("status", status, `"addr":"`+s.host.addr+`"[^}]*"traffic":"`+want.traffic+`"`, true)
+	_, status := s.ask(t.Context(), "lbsync", "status", "--output", "json", "--status", "http://"+s.lb.Status)
+	expect("status", status, `"addr":"`+s.host.Addr()+`"[^}]*"traffic":"`+want.traffic+`"`, true)
 	working := strings.Count(status, `"traffic":"active"`) + strings.Count(status, `"traffic_reason":"backup"`)
-	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.Status+"/metrics", "")
+	metrics := nodetest.Answer(t, http.MethodGet, "http://"+s.lb.Status+"/metrics", "")
 	expect("metrics", regexp.MustCompile(`(?m)^rollcall_lbsync_target_working_servers.*`).FindString(metrics), fmt.Sprintf(` %d$`, working), true)
 	return wrong
 }
@@ -294,18 +294,19 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 func TestUncheckedIsNotHealthy(t *testing.T) {
 	runsLight(t)
 	s := newAnswersSite(t, testsite.Options{}, "/ready")
-	works, hangs := s.other.key, s.host.key
-	nodetest.Set(t, s.site.Client, works, s.other.addr)
-	nodetest.Set(t, s.site.Client, hangs, lbtest.Serve(t, "127.0.3.9:"+lbtest.FreePort(t), func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
-	must(t, s.Start(t.Context()))
-	s.succeeds(t, "applied", works, "--healthy")
-	reloadBehindLbsync(t, s.Balancer)
+	works, hangs := s.other.Key, s.host.Key
+	s.list(t, s.other)
+	s.host.set(t, testsite.Hanging)
+	s.list(t, s.host)
+	must(t, s.lb.Start(t.Context()))
+	s.mustRun(t, "applied", works, "--healthy")
+	reloadBehindLbsync(t, s.lb)
 	if code, out := s.ask(t.Context(), "applied", hangs, "--healthy", "--timeout=5s"); code == 0 {
 		t.Error(out)
 	}
-	s.succeeds(t, "rm", works)
-	s.succeeds(t, "applied", works, "--gone")
-	reloadBehindLbsync(t, s.Balancer) // lbsync marks the last server up before its first check, to be able to fail open.
+	s.mustRun(t, "rm", works)
+	s.mustRun(t, "applied", works, "--gone")
+	reloadBehindLbsync(t, s.lb) // lbsync marks the last server up before its first check, to be able to fail open.
 	if code, out := s.ask(t.Context(), "applied", hangs, "--healthy", "--timeout=5s"); code == 0 {
 		t.Error("the last host:", out)
 	}

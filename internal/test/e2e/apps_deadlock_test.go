@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"rollcall/internal/test/testsite"
 )
 
 var overloadWords = regexp.MustCompile(`(?i)overloaded|\b(add|more)\b[^.\n]*\bworkers\b`)
@@ -48,18 +50,18 @@ func (s *appSite) deadlock(t *testing.T) {
 	visits := stopVisitors()
 
 	// The repair ends the hung requests, and a retry may then bring them to the reserve. That is too late.
-	during := visits.after(hung).before(repair)
-	served := s.canary.got(t, during).where(func(v *appVisit) bool { return v.status == http.StatusOK && v.took < 5*time.Second })
+	during := visits.After(hung).Before(repair)
+	served := s.canary.got(t, during).Where(func(v testsite.Visit) bool { return v.Status == http.StatusOK && v.Took < 5*time.Second })
 	if len(served) > 0 {
-		t.Logf("the reserve served %d of %d visitors, the first after %.1f s", len(served), len(during), served[0].sent.Sub(hung).Seconds())
+		t.Logf("the reserve served %d of %d visitors, the first after %.1f s", len(served), len(during), served[0].Sent.Sub(hung).Seconds())
 	}
-	t.Logf("all hosts served %.1f s after the repair began; %v", returned.Sub(repair).Seconds(), visits)
+	t.Logf("all hosts served %.1f s after the repair began; %v", returned.Sub(repair).Seconds(), losses(visits))
 	due := hung.Add(failover)
-	if len(served.after(due)) < len(during.after(due)) {
-		t.Errorf("after %v, the reserve has served only %d of %d visitors", failover, len(served.after(due)), len(during.after(due)))
+	if len(served.After(due)) < len(during.After(due)) {
+		t.Errorf("after %v, the reserve has served only %d of %d visitors", failover, len(served.After(due)), len(during.After(due)))
 	}
-	if later := visits.after(returned); later.lost() > 0 {
+	if later := visits.After(returned); later.Lost() > 0 {
 		t.Errorf("after the repair: %v", later)
 	}
-	s.wantIdleCanary(t, visits.after(returned))
+	s.wantIdleCanary(t, visits.After(returned))
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rollcall/internal/test/process"
+	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -123,7 +124,7 @@ func (h *appHost) reload(t *testing.T) {
 func (h *appHost) awaitStatus(t *testing.T, status int) {
 	t.Helper()
 	pollSlowly(t, 2*time.Minute, h.name+" answers "+strconv.Itoa(status), func() bool {
-		return visitApp(t.Context(), h.port, appPage(0)).status == status
+		return visitApp(t.Context(), h.port, appPage(0)).Status == status
 	})
 }
 
@@ -139,10 +140,10 @@ func (h *appHost) count(t *testing.T, path string) (n int) {
 }
 
 // got returns those of some visits that have reached the application's code.
-func (h *appHost) got(t *testing.T, all appVisits) appVisits {
+func (h *appHost) got(t *testing.T, all testsite.Visits) testsite.Visits {
 	t.Helper()
 	recorded := h.read(t, "visits")
-	return all.where(func(v *appVisit) bool { return strings.Contains(recorded, v.path+"\n") })
+	return all.Where(func(v testsite.Visit) bool { return strings.Contains(recorded, v.Path+"\n") })
 }
 
 func (h *appHost) sessions(t *testing.T) int {

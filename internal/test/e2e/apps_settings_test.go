@@ -36,9 +36,9 @@ func TestAppSettings(t *testing.T) {
 		return
 	}
 	runsIdle(t)
-	s := newJoinedSite(t)
-	first := s.addBalancer(t, testsite.BalancerOptions{Name: "lb1"}, "").balancer
-	second := s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"}, "").balancer
+	s := startSite(t, twoServices)
+	first := s.addBalancer(t, testsite.BalancerOptions{Name: "lb1"})
+	second := s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"})
 	s.addStreamHosts(t, "blue", "")
 	for _, service := range streamServices {
 		s.mustRun(t, "route", "set", service+".test", service, "--wait=1m")
@@ -53,8 +53,7 @@ func TestAppSettings(t *testing.T) {
 		s.mustRun(t, recipeFor(t, service)...)
 	}
 	afterCommand := startStreamVisitors(t, first, second)
-	third, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb3"})
-	must(t, err)
+	third := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb3"})
 	fromStart := startStreamVisitors(t, third)
 	must(t, third.Start(t.Context()))
 	afterCommand.wantOnly(t, "after one command", "blue")
@@ -79,7 +78,7 @@ func recipeFor(t *testing.T, service string) []string {
 }
 
 // addStreamHosts starts two applications, and registers them for each of streamServices with a suffix.
-func (s *joinedSite) addStreamHosts(t *testing.T, color, suffix string) {
+func (s *site) addStreamHosts(t *testing.T, color, suffix string) {
 	t.Helper()
 	var keys []string
 	for i := range 2 {

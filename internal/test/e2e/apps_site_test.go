@@ -65,18 +65,16 @@ type appSide struct {
 
 // An appSite has an application behind a joined cluster, and its twin behind static HAProxys with a TCP check.
 type appSite struct {
-	*testsite.Site
+	*site
 	framework    framework
 	ours, static appSide
 	// canary has a share of 0.
 	canary *appHost
-	// balancers have the ports of our side.
-	balancers []*testsite.Balancer
 }
 
 func startAppSite(t *testing.T, f framework) *appSite {
 	t.Helper()
-	s := &appSite{framework: f, Site: startSite(t, testsite.Options{Places: []testsite.Place{{IP: appIP}}})}
+	s := &appSite{framework: f, site: startSite(t, testsite.Options{Places: []testsite.Place{{IP: appIP}}})}
 	build := buildApp(t, f)
 	var servers []string
 	for _, name := range []string{"vm3", "vm4", "vm5"} {
@@ -91,13 +89,11 @@ func startAppSite(t *testing.T, f framework) *appSite {
 	}
 	s.joinAsDocumented(t, s.canary, "canary")
 	for _, name := range []string{"vm6", "vm7"} {
-		b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: name})
-		must(t, err)
+		b := s.joinBalancer(t, testsite.BalancerOptions{Name: name})
 		must(t, b.AddRule(asIfHTTPS), b.Start(t.Context()))
-		s.balancers = append(s.balancers, b)
 		s.ours.ports = append(s.ours.ports, b.Port)
 		twin := startStaticSide(t, "http", "web", asIfHTTPS+"\noption forwardfor\n"+staticBackend("web", "timeout server 50s", servers))
-		s.static.ports = append(s.static.ports, twin.port)
+		s.static.ports = append(s.static.ports, twin)
 	}
 	s.ours.awaitHosts(t)
 	s.setRoute(t, idleCanaryShares)
@@ -163,7 +159,7 @@ func (s appSide) awaitHosts(t *testing.T) {
 		h.awaitStatus(t, http.StatusOK)
 		for _, port := range s.ports {
 			pollSlowly(t, time.Minute, fmt.Sprintf("port %s sends visitors to %s", port, h.name), func() bool {
-				var visits appVisits
+				var visits testsite.Visits
 				for range s.hosts {
 					visits = append(visits, visitApp(t.Context(), port, appPage(0)))
 				}

@@ -48,8 +48,8 @@ func (s *appSite) streamAcrossReloads(t *testing.T) {
 	}
 	visits := stopVisitors()
 	t.Log(visits)
-	if visits.lost() > 0 {
-		t.Errorf("the reload and the drain have lost %d requests", visits.lost())
+	if visits.Lost() > 0 {
+		t.Errorf("the reload and the drain have lost %d requests", visits.Lost())
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/test/testsite"
+
 	"golang.org/x/sync/semaphore"
 )
 
@@ -144,8 +146,8 @@ func (s *appSite) visitorAddress(t *testing.T) {
 	t.Helper()
 	for _, port := range s.ours.ports {
 		v := visitApp(t.Context(), port, appPage(0))
-		if !strings.HasSuffix(v.body, " "+v.from) {
-			t.Errorf("%s claims to be %s, and the application answers %q", v.from, claimedAddress, v.body)
+		if !strings.HasSuffix(v.Body, " "+v.IP) {
+			t.Errorf("%s claims to be %s, and the application answers %q", v.IP, claimedAddress, v.Body)
 		}
 	}
 }
@@ -160,12 +162,12 @@ func (s *appSite) goodDeploy(t *testing.T) {
 		finished = time.Now()
 		time.Sleep(time.Second)
 	})
-	if ours.lost() > 0 {
-		t.Errorf("the deploy has lost %d requests", ours.lost())
+	if ours.Lost() > 0 {
+		t.Errorf("the deploy has lost %d requests", ours.Lost())
 	}
-	for _, v := range ours.after(finished) {
-		if !strings.HasPrefix(v.body, nextAppRelease) {
-			t.Errorf("after the deploy, a visitor gets %q", v.body)
+	for _, v := range ours.After(finished) {
+		if !strings.HasPrefix(v.Body, nextAppRelease) {
+			t.Errorf("after the deploy, a visitor gets %q", v.Body)
 		}
 	}
 	s.wantIdleCanary(t, ours)
@@ -213,7 +215,7 @@ func (s *appSite) brokenDeploy(t *testing.T, activate func(*appHost)) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != exitTimeout {
 		t.Errorf("the deploy does not stop at the first host with a timeout: undrain returns %v", err)
 	}
-	if later := ours.after(stopped); later.lost() > 0 {
+	if later := ours.After(stopped); later.Lost() > 0 {
 		t.Errorf("after undrain has returned: %v", later)
 	}
 }
@@ -238,7 +240,7 @@ func (s *appSite) busyWorkers(t *testing.T) {
 		status, _ = s.Run(t.Context(), "status") // A problem sets its exit code.
 		<-end
 	})
-	if static.slowest() < length-2*time.Second {
+	if static.Slowest() < length-2*time.Second {
 		t.Error("the twin's workers were not all busy")
 	}
 	if !strings.Contains(status, "overloaded") || drainAdvice.MatchString(status) {
@@ -262,11 +264,11 @@ func (s *appSite) overload(t *testing.T) {
 	const capacity = 5 // pages per second and host
 	load := appLoad{perSecond: len(s.ours.hosts) * capacity * 120 / 100, work: time.Duration(s.framework.workers) * time.Second / capacity}
 	ours, static := s.visitDuring(t, load, func() { time.Sleep(30 * time.Second) })
-	if static.slowest() < 5*time.Second {
+	if static.Slowest() < 5*time.Second {
 		t.Error("the twin was not overloaded")
 	}
-	if ours.slowest() > static.slowest()*5/4 {
-		t.Errorf("the slowest answer takes %v, over 1.25 times the twin's %v", ours.slowest(), static.slowest())
+	if ours.Slowest() > static.Slowest()*5/4 {
+		t.Errorf("the slowest answer takes %v, over 1.25 times the twin's %v", ours.Slowest(), static.Slowest())
 	}
 	wantNoMoreLost(t, ours, static)
 	s.wantIdleCanary(t, ours)
@@ -287,7 +289,7 @@ func (s *appSite) hang(t *testing.T) {
 	})
 	var last time.Duration
 	for _, v := range h.got(t, ours) {
-		last = max(last, v.sent.Sub(frozen))
+		last = max(last, v.Sent.Sub(frozen))
 	}
 	t.Logf("the host got its last visitor after %v", last.Round(10*time.Millisecond))
 	if last > 3*time.Second {
@@ -316,17 +318,17 @@ func (s *appSite) crash(t *testing.T) {
 	}
 	// Chance decides on both sides which requests are inside the dying process.
 	dead := crashed.Add(time.Second / 2)
-	wantNoMoreLost(t, ours.after(dead), static.after(dead))
+	wantNoMoreLost(t, ours.After(dead), static.After(dead))
 }
 
-func wantNoMoreLost(t *testing.T, ours, static appVisits) {
+func wantNoMoreLost(t *testing.T, ours, static testsite.Visits) {
 	t.Helper()
-	if ours.lost() > static.lost() {
-		t.Errorf("Rollcall has lost %d requests, and the static HAProxy %d", ours.lost(), static.lost())
+	if ours.Lost() > static.Lost() {
+		t.Errorf("Rollcall has lost %d requests, and the static HAProxy %d", ours.Lost(), static.Lost())
 	}
 }
 
-func (s *appSite) wantIdleCanary(t *testing.T, visits appVisits) {
+func (s *appSite) wantIdleCanary(t *testing.T, visits testsite.Visits) {
 	t.Helper()
 	if got := s.canary.got(t, visits); len(got) > 0 {
 		t.Errorf("the canary has a share of 0, and got %d of %d visitors", len(got), len(visits))

@@ -5,14 +5,14 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"rollcall/internal/test/testsite"
 )
 
 const (
@@ -30,87 +30,15 @@ func appPage(work time.Duration) string {
 	return fmt.Sprintf("/page?ms=%d&id=%d", work.Milliseconds(), appPages.Add(1))
 }
 
-// An appVisit is a request and its outcome.
-type appVisit struct {
-	path, from string
-	sent       time.Time
-	took       time.Duration
-	status     int // 0 without a whole answer
-	body       string
-}
-
-// visitApp sends a GET on a new connection, so that the client never repeats it.
-func visitApp(ctx context.Context, port, path string) *appVisit {
-	v := &appVisit{path: path, from: fmt.Sprint(appVisitorNet, 1+rand.IntN(250)), sent: time.Now()}
-	if err := v.send(ctx, port); err != nil {
-		v.body = err.Error()
-	}
-	v.took = time.Since(v.sent)
-	return v
-}
-
-func (v *appVisit) send(ctx context.Context, port string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:"+port+v.path, http.NoBody)
-	if err != nil {
-		return err
-	}
-	req.Host = appDomain
-	req.Header.Set("X-Forwarded-For", claimedAddress)
-	req.Header.Set("X-Forwarded-Proto", "https") // For requests that go straight to a host.
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(v.from)}}
-	transport := http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return err
-	}
-	v.status = resp.StatusCode
-	v.body = string(body)
-	return nil
-}
-
-type appVisits []*appVisit
-
-func (all appVisits) where(matches func(*appVisit) bool) (some appVisits) {
-	for _, v := range all {
-		if matches(v) {
-			some = append(some, v)
-		}
-	}
-	return some
-}
-
-func (all appVisits) after(moment time.Time) appVisits {
-	return all.where(func(v *appVisit) bool { return v.sent.After(moment) })
-}
-
-func (all appVisits) before(moment time.Time) appVisits {
-	return all.where(func(v *appVisit) bool { return v.sent.Before(moment) })
-}
-
-func (all appVisits) lost() int {
-	return len(all.where(func(v *appVisit) bool { return v.status != http.StatusOK }))
-}
-
-func (all appVisits) slowest() (took time.Duration) {
-	for _, v := range all {
-		took = max(took, v.took)
-	}
-	return took.Round(10 * time.Millisecond)
-}
-
-func (all appVisits) String() string {
-	statuses := map[int]int{}
-	for _, v := range all {
-		statuses[v.status]++
-	}
-	return fmt.Sprintf("%d of %d lost, slowest %v, statuses %v", all.lost(), len(all), all.slowest(), statuses)
+// visitApp sends a GET from an address of [appVisitorNet].
+func visitApp(ctx context.Context, port, path string) testsite.Visit {
+	return testsite.Visitor{
+		IP:      fmt.Sprint(appVisitorNet, 1+rand.IntN(250)),
+		Name:    appDomain,
+		Path:    path,
+		Header:  http.Header{"X-Forwarded-For": {claimedAddress}, "X-Forwarded-Proto": {"https"}}, // The latter is for direct requests.
+		Timeout: time.Minute,
+	}.Visit(ctx, port)
 }
 
 // An appLoad is a steady flow of visitors. A slow answer does not delay the next request.
@@ -122,46 +50,31 @@ type appLoad struct {
 var lightAppLoad = appLoad{perSecond: 10, work: 50 * time.Millisecond}
 
 // visitDuring sends the same visitors to both sides while a function runs, and waits for their answers.
-func (s *appSite) visitDuring(t *testing.T, load appLoad, during func()) (ours, static appVisits) {
+func (s *appSite) visitDuring(t *testing.T, load appLoad, during func()) (ours, static testsite.Visits) {
 	t.Helper()
-	done := make(chan struct{})
-	stop := sync.OnceFunc(func() { close(done) })
-	defer stop()
-	var sides sync.WaitGroup
-	sides.Go(func() { ours = load.send(t.Context(), s.ours.ports, done) })
-	sides.Go(func() { static = load.send(t.Context(), s.static.ports, done) })
+	stopOurs := load.start(t, s.ours.ports)
+	defer stopOurs()
+	stopStatic := load.start(t, s.static.ports)
+	defer stopStatic()
 	during()
-	stop()
+	var sides sync.WaitGroup
+	sides.Go(func() { ours = stopOurs() })
+	sides.Go(func() { static = stopStatic() })
 	sides.Wait()
-	t.Logf("Rollcall: %v; static: %v", ours, static)
+	t.Logf("Rollcall: %s; static: %s", losses(ours), losses(static))
 	return ours, static
 }
 
-// start sends visitors until the returned function is called, which waits for their answers.
-func (l appLoad) start(t *testing.T, ports []string) (stop func() appVisits) {
+// start sends visitors to some ports in turn, until the returned function is called. That waits for their answers.
+func (l appLoad) start(t *testing.T, ports []string) (stop func() testsite.Visits) {
 	t.Helper()
-	sending, cancel := context.WithCancel(t.Context())
-	visits := make(chan appVisits, 1)
-	go func() { visits <- l.send(t.Context(), ports, sending.Done()) }() //nolint:contextcheck // Open visits outlast the sending.
-	return func() appVisits {
-		cancel()
-		return <-visits
+	send := func(_ string, number int) testsite.Visit {
+		return visitApp(t.Context(), ports[number%len(ports)], appPage(l.work))
 	}
+	stopAll := testsite.Visitors{Gap: time.Second / time.Duration(l.perSecond), Send: send}.Start(t.Context(), ports[0])
+	return func() testsite.Visits { return stopAll()[ports[0]] }
 }
 
-// send uses the ports in turn.
-func (l appLoad) send(ctx context.Context, ports []string, stop <-chan struct{}) (all appVisits) {
-	var requests sync.WaitGroup
-	defer requests.Wait()
-	for due := time.Now(); ; due = due.Add(time.Second / time.Duration(l.perSecond)) {
-		select {
-		case <-stop:
-			return all
-		case <-time.After(time.Until(due)):
-		}
-		port := ports[len(all)%len(ports)]
-		v := new(appVisit)
-		all = append(all, v)
-		requests.Go(func() { *v = *visitApp(ctx, port, appPage(l.work)) })
-	}
+func losses(all testsite.Visits) string {
+	return fmt.Sprintf("%d of %d lost, slowest %v", all.Lost(), len(all), all.Slowest())
 }

@@ -11,6 +11,7 @@ import (
 
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -33,18 +34,18 @@ nginx:
     reload: [NGINXBIN, -s, reload, -c, DIR/nginx.conf]
 `
 
-// site is a node, lbsync, a HAProxy and an nginx, all real.
-type site struct {
+// ownBalancers are an HAProxy and an nginx that an operator has started, and a node. One lbsync keeps both.
+type ownBalancers struct {
 	dir      string
 	node     string
 	listen   string // lbsync's probes and metrics
 	balancer map[string]string
 }
 
-func newSite(t *testing.T) *site {
+func startOwnBalancers(t *testing.T) *ownBalancers {
 	t.Helper()
 	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
-	s := &site{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t)}
+	s := &ownBalancers{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t)}
 	s.balancer = map[string]string{"haproxy": lbtest.FreePort(t), "nginx": lbtest.FreePort(t)}
 	if err := os.Chmod(s.dir, 0o755); err != nil { // nginx's workers are somebody else
 		t.Fatal(err)
@@ -56,7 +57,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) write(t *testing.T, name, text string) {
+func (s *ownBalancers) write(t *testing.T, name, text string) {
 	t.Helper()
 	text = strings.NewReplacer("DIR", s.dir, "NODE", s.node, "LISTEN", s.listen,
 		"HAPROXYBIN", lbtest.Program(t, "haproxy"), "NGINXBIN", lbtest.Program(t, "nginx"),
@@ -66,24 +67,18 @@ func (s *site) write(t *testing.T, name, text string) {
 	}
 }
 
-// registered is a web server that registers itself.
-type registered struct {
-	*lbtest.Backend
-	die func()
-}
-
 // register starts a frontend and its heartbeats. When it dies its server goes on to
 // answer, so that only the lease can take it out.
-func (s *site) register(t *testing.T, name, ip string, ttl time.Duration) registered {
+func (s *ownBalancers) register(t *testing.T, name, ip string, ttl time.Duration) (die func()) {
 	t.Helper()
-	f := registered{Backend: lbtest.NewBackend(t, name, ip)}
+	h := startHost(t, testsite.AppOptions{Name: name, IP: ip})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	c := nodetest.NewClient(t, s.node)
 	go func() {
 		defer close(done)
 		for tick := time.NewTicker(ttl / 4); ctx.Err() == nil; {
-			if _, err := c.Set(ctx, "/frontends/"+name, f.Addr, client.SetOptions{TTL: ttl}); err != nil && ctx.Err() == nil {
+			if _, err := c.Set(ctx, "/frontends/"+name, h.Addr(), client.SetOptions{TTL: ttl}); err != nil && ctx.Err() == nil {
 				t.Error(err)
 			}
 			select {
@@ -92,13 +87,13 @@ func (s *site) register(t *testing.T, name, ip string, ttl time.Duration) regist
 			}
 		}
 	}()
-	f.die = func() { cancel(); <-done }
-	t.Cleanup(f.die)
-	return f
+	die = func() { cancel(); <-done }
+	t.Cleanup(die)
+	return die
 }
 
 // only waits until a balancer sends its requests to those who are named, and to all of them.
-func (s *site) only(t *testing.T, balancer string, who ...string) {
+func (s *ownBalancers) only(t *testing.T, balancer string, who ...string) {
 	t.Helper()
 	lbtest.Eventually(t, 20*time.Second, balancer+" serves "+strings.Join(who, " and "), func() bool {
 		return lbtest.Only(t.Context(), s.balancer[balancer], who...)
@@ -108,13 +103,13 @@ func (s *site) only(t *testing.T, balancer string, who ...string) {
 // A frontend that registers gets traffic from both balancers. One whose lease ends gets none, although it still answers.
 func TestBalancersFollowTheNode(t *testing.T) {
 	runsLight(t)
-	s := newSite(t)
+	s := startOwnBalancers(t)
 	nodetest.StartLbsync(t, filepath.Join(s.dir, "lbsync.yaml"), "ROLLCALL_ADOPT=true")
 	s.register(t, "fe1", "127.0.0.2", time.Minute)
-	fe2 := s.register(t, "fe2", "127.0.0.3", 2*time.Second)
+	endHeartbeats := s.register(t, "fe2", "127.0.0.3", 2*time.Second)
 	s.only(t, "haproxy", "fe1", "fe2")
 	s.only(t, "nginx", "fe1", "fe2")
-	fe2.die()
+	endHeartbeats()
 	s.only(t, "haproxy", "fe1")
 	s.only(t, "nginx", "fe1")
 }

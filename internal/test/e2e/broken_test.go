@@ -1,54 +1,34 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"rollcall/internal/test/testenv"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/lbtest"
 )
 
-// A faultyHost is a web server whose pages and check can break separately.
-type faultyHost struct {
-	addr        string
-	page, check atomic.Value // http.HandlerFunc
-	requests    atomic.Int64 // of visitors
-	latest      atomic.Int64 // the time of the last one, in Unix nanoseconds
-}
+// A hostGroup is hosts whose pages and checks break together.
+type hostGroup []*host
 
-type faultyHosts []*faultyHost
-
-func newFaultyHosts(t *testing.T) (hosts faultyHosts) {
+func startHostGroup(t *testing.T) (hosts hostGroup) {
 	t.Helper()
-	for range sharedHosts {
-		h := &faultyHost{}
-		faultyHosts{h}.set(works, works)
-		h.addr = lbtest.Serve(t, "127.0.0.1:"+lbtest.FreePort(t), func(w http.ResponseWriter, r *http.Request) {
-			handler := &h.page
-			if r.URL.Path == "/healthz" {
-				handler = &h.check
-			} else if r.UserAgent() != "rollcall-lbsync" {
-				h.requests.Add(1)
-				h.latest.Store(time.Now().UnixNano())
-			}
-			handler.Load().(http.HandlerFunc)(w, r)
-		})
-		hosts = append(hosts, h)
+	for i := range sharedHosts {
+		hosts = append(hosts, startHost(t, testsite.AppOptions{Name: fmt.Sprint("h", i)}))
 	}
+	hosts.set(works, works)
 	return hosts
 }
 
-func (all faultyHosts) set(page, check http.HandlerFunc) {
+func (all hostGroup) set(page, check http.HandlerFunc) {
 	for _, h := range all {
-		h.page.Store(page)
-		h.check.Store(check)
+		h.Handle(page, check)
 	}
 }
 
@@ -74,62 +54,60 @@ func answersAfter(d time.Duration) http.HandlerFunc {
 
 const goodPage = "200 own page"
 
-// sendRequest returns the status and the body of the response, or what went wrong.
-func sendRequest(port, method string) string {
-	req, err := http.NewRequest(method, "http://127.0.0.1:"+port+"/", http.NoBody)
-	if err != nil {
-		return err.Error()
-	}
-	resp, err := newClient(1).Do(req)
-	if err != nil {
-		return "no answer"
-	}
-	defer resp.Body.Close()
-	body, _ := io.ReadAll(resp.Body) // The caller sees what is missing.
-	return fmt.Sprint(resp.StatusCode, " ", string(body))
+// sendRequest returns a visit whose result is the status and the body of the response.
+func sendRequest(port, method string) testsite.Visit {
+	v := testsite.Visitor{IP: "127.0.1.1", Method: method}.Visit(context.Background(), port)
+	v.Result = fmt.Sprint(v.Status, " ", v.Body)
+	return v
 }
 
-func sendPost(port string, _ int) string { return sendRequest(port, http.MethodPost) }
+func sendPost(port string, _ int) testsite.Visit { return sendRequest(port, http.MethodPost) }
+func sendGet(port string, _ int) testsite.Visit  { return sendRequest(port, http.MethodGet) }
 
 // send makes n requests in a row. It returns how many got an answer with a prefix, and how many arrived at the hosts.
-func (all faultyHosts) send(port, method string, n int, prefix string) (matches, arrived int) {
+func (all hostGroup) send(port, method string, n int, prefix string) (matches, arrived int) {
 	for _, h := range all {
-		h.requests.Store(0)
+		h.Visits.Store(0)
 	}
 	for range n {
-		if strings.HasPrefix(sendRequest(port, method), prefix) {
+		if strings.HasPrefix(sendRequest(port, method).Result, prefix) {
 			matches++
 		}
 	}
 	for _, h := range all {
-		arrived += int(h.requests.Load())
+		arrived += int(h.Visits.Load())
 	}
 	return matches, arrived
 }
 
-func (all faultyHosts) awaitServed(t *testing.T, port string) {
+func (all hostGroup) awaitServed(t *testing.T, port string) {
 	t.Helper()
 	pollSlowly(t, time.Minute, "all hosts get requests", func() bool {
 		all.send(port, http.MethodPost, 2*len(all), "")
-		return !slices.ContainsFunc(all, func(h *faultyHost) bool { return h.requests.Load() == 0 })
+		return !slices.ContainsFunc(all, func(h *host) bool { return h.Visits.Load() == 0 })
 	})
 }
 
-// join puts the hosts behind a side, with no setting but the path of their check.
-func (all faultyHosts) join(t *testing.T, s *side) *side {
+// serve starts a site with an HAProxy for the hosts, which have no setting but the path of their check. It returns the port for visitors.
+func (all hostGroup) serve(t *testing.T) string {
 	t.Helper()
-	for i, h := range all {
-		machine, err := s.site.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: h.addr, Check: "/healthz"})
-		must(t, err)
-		must(t, machine.Agent.Start())
+	s := startSite(t, testsite.Options{})
+	return all.serveAt(t, s, s.joinBalancer(t, withHAProxy))
+}
+
+// serveAt is serve for a load balancer that has joined, and has not started.
+func (all hostGroup) serveAt(t *testing.T, s *site, b *testsite.Balancer) string {
+	t.Helper()
+	for _, h := range all {
+		s.add(t, h, "")
 	}
-	must(t, s.balancer.Start(t.Context()))
-	all.awaitServed(t, s.port)
-	return s
+	must(t, b.Start(t.Context()))
+	all.awaitServed(t, b.Port)
+	return b.Port
 }
 
 // checkRetries breaks the pages of the hosts, but not their checks. The load balancer waits less than five seconds for a response.
-func (all faultyHosts) checkRetries(t *testing.T, port string) {
+func (all hostGroup) checkRetries(t *testing.T, port string) {
 	t.Helper()
 	const n = 8
 	for name, fault := range map[string]http.HandlerFunc{"close": closes, "502": answersWith(502), "503": answersWith(503), "504": answersWith(504)} {
@@ -154,7 +132,7 @@ func (all faultyHosts) checkRetries(t *testing.T, port string) {
 }
 
 // checkOutage has all hosts answer 503. Visitors get that page, and at most so many of 400 requests arrive.
-func (all faultyHosts) checkOutage(t *testing.T, port string, most int) {
+func (all hostGroup) checkOutage(t *testing.T, port string, most int) {
 	t.Helper()
 	all.set(answersWith(503), works)
 	if own, arrived := all.send(port, "GET", 400, "503 own page"); own != 400 || arrived > most {
@@ -164,34 +142,35 @@ func (all faultyHosts) checkOutage(t *testing.T, port string, most int) {
 
 func TestRetries(t *testing.T) {
 	runsLight(t)
-	hosts, s := newFaultyHosts(t), newRollcallSide(t, testsite.Options{})
-	must(t, s.balancer.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request return status 204 if METH_TRACE\nhttp-request allow"}}}`))
-	must(t, s.balancer.Configure("haproxy: [{retry: true, retry_on: null, outlier_detection: null}]"))
-	hosts.join(t, s)
-	pollSlowly(t, time.Minute, "these settings replace those of the join", func() bool { return sendRequest(s.port, "TRACE") == "204 " })
-	hosts.checkRetries(t, s.port) // It needs requests at the broken hosts.
+	hosts := startHostGroup(t)
+	s := startSite(t, testsite.Options{})
+	b := s.joinBalancer(t, withHAProxy)
+	must(t, b.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request return status 204 if METH_TRACE\nhttp-request allow"}}}`))
+	must(t, b.Configure("haproxy: [{retry: true, retry_on: null, outlier_detection: null}]"))
+	port := hosts.serveAt(t, s, b)
+	pollSlowly(t, time.Minute, "these settings replace those of the join", func() bool { return sendRequest(port, "TRACE").Result == "204 " })
+	hosts.checkRetries(t, port) // It needs requests at the broken hosts.
 
-	_, err := s.site.Run(t.Context(), "service", "set", defaultService, "--outlier-detection", "--wait=1m")
-	must(t, err)
+	s.mustRun(t, "service", "set", defaultService, "--outlier-detection", "--wait=1m")
 	hosts.set(works, works)
 	hosts[:2].set(answersWith(502), works)
 	pollSlowly(t, time.Minute, "the broken hosts are outliers", func() bool {
-		good, _ := hosts.send(s.port, "POST", 20, goodPage)
+		good, _ := hosts.send(port, "POST", 20, goodPage)
 		return good == 20
 	})
-	hosts.checkOutage(t, s.port, 400*1.15+11*3)
+	hosts.checkOutage(t, port, 400*1.15+11*3)
 	hosts.set(closes, works)
-	if _, arrived := hosts.send(s.port, "GET", 400, ""); arrived > 400*1.15+3 {
+	if _, arrived := hosts.send(port, "GET", 400, ""); arrived > 400*1.15+3 {
 		t.Errorf("400 GETs arrived %d times at hosts that close them", arrived)
 	}
 
 	hosts.set(works, works)
-	hosts.send(s.port, "GET", 20, "")
+	hosts.send(port, "GET", 20, "")
 	hosts.set(answersAfter(time.Minute), works) // Timeouts cost no budget.
-	askSides(pageGap, pageGap/20, func(port string, _ int) string { return sendRequest(port, "GET") }, s)
+	testsite.Visitors{Gap: pageGap / 20, Send: sendGet}.For(pageGap, port)
 	hosts.set(works, works)
 	hosts[:3].set(answersWith(503), works)
-	if good, _ := hosts.send(s.port, "GET", 400, goodPage); good != 400 {
+	if good, _ := hosts.send(port, "GET", 400, goodPage); good != 400 {
 		t.Errorf("after the outage, %d of 400 GETs were lost although a host works", 400-good)
 	}
 }
@@ -206,12 +185,14 @@ func TestReactionTimes(t *testing.T) {
 // Hosts leave quickly when they break, and a fault that all of them share costs no request.
 func testFastChecks(t *testing.T) {
 	t.Parallel()
-	hosts := newFaultyHosts(t)
-	s := hosts.join(t, newRollcallSide(t, testsite.Options{}))
-	visit := func(d time.Duration) sideAnswers { return askSides(d, pageGap/2, sendPost, s)[s] }
+	hosts := startHostGroup(t)
+	port := hosts.serve(t)
+	visit := func(d time.Duration) testsite.Visits {
+		return testsite.Visitors{Gap: pageGap / 2, Send: sendPost}.For(d, port)[port]
+	}
 	recovers := func() {
 		hosts.set(works, works)
-		if lost := visit(6*time.Second).wrong(0, goodPage); len(lost) > 0 { // Hosts that fail again sooner are flapping.
+		if lost := visit(6*time.Second).Wrong(0, goodPage); len(lost) > 0 { // Hosts that fail again sooner are flapping.
 			t.Errorf("lost during the recovery: %v", lost)
 		}
 	}
@@ -229,7 +210,7 @@ func testFastChecks(t *testing.T) {
 		visit(limit + time.Second)
 		var times []time.Duration
 		for _, h := range hosts[:tt.broken] {
-			times = append(times, time.Unix(0, h.latest.Load()).Sub(began))
+			times = append(times, h.LastVisit().Sub(began))
 		}
 		if slices.Sort(times); times[1] > limit {
 			t.Errorf("broken hosts got their last requests after %v, want a median of at most %v", times, limit)
@@ -237,12 +218,12 @@ func testFastChecks(t *testing.T) {
 		recovers()
 	}
 	hosts.set(works, answersWith(500))
-	if lost := visit(3*time.Second).wrong(0, goodPage); len(lost) > 0 {
+	if lost := visit(3*time.Second).Wrong(0, goodPage); len(lost) > 0 {
 		t.Errorf("lost while all checks fail: %v", lost)
 	}
 	recovers()
 	hosts.set(answersAfter(1500*time.Millisecond), answersAfter(1500*time.Millisecond))
-	if lost := visit(3*time.Second).wrong(0, goodPage); len(lost) > 0 {
+	if lost := visit(3*time.Second).Wrong(0, goodPage); len(lost) > 0 {
 		t.Errorf("lost while all hosts are slow: %v", lost)
 	}
 }

@@ -1,18 +1,16 @@
 package e2e
 
 import (
-	"net/http"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/lbtest"
 )
 
 // inJob returns the first line of a script that has nothing but a deployer's token.
-func inJob(t *testing.T, s *testsite.Site, services string) string {
+func inJob(t *testing.T, s *site, services string) string {
 	t.Helper()
 	token, err := s.Command(t.Context(), "token", "create", "--role", "deployer", "--service", services).Output()
 	must(t, err)
@@ -23,12 +21,9 @@ func inJob(t *testing.T, s *testsite.Site, services string) string {
 func TestDeployer(t *testing.T) {
 	runsLight(t)
 	site := startSite(t, testsite.Options{Services: []string{"web", "canary"}})
-	startBalancerOf(t, site)
+	site.addBalancer(t, withHAProxy)
 	for name, service := range map[string]string{"vm4": "web", "vm5": "web", "vm7": "canary"} {
-		address := lbtest.Serve(t, "127.0.0.1:0", func(http.ResponseWriter, *http.Request) {})
-		h, err := site.JoinHost(t.Context(), testsite.HostOptions{Name: name, Service: service, Address: address, Check: "/health"})
-		must(t, err)
-		must(t, h.Agent.Start())
+		site.addNamed(t, name, service, "")
 	}
 	nodetest.Set(t, site.Client, "/_routes/shop.example.com", "web")
 	dir := t.TempDir()

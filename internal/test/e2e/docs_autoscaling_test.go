@@ -1,23 +1,20 @@
 package e2e
 
 import (
-	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"rollcall/internal/base/child/childtest"
 	"rollcall/internal/register/hooks/hookstest"
-	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
 // An autoscalingSite runs the blocks of autoscaling.md and cloud-hooks.md on a node of a joined cluster, with a mock of AWS.
 type autoscalingSite struct {
-	*testsite.Site
+	*site
 	t         *testing.T
 	dir, port string
 	queue     hookstest.SQS
@@ -28,54 +25,38 @@ type autoscalingSite struct {
 func (s *autoscalingSite) script(words string) string {
 	blocks := append(fenced(s.t, "autoscaling.md", "sh"), fenced(s.t, "cloud-hooks.md", "sh")...)
 	block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, words) })]
-	return onNode(s.Site) + "cd " + s.dir + "; export PATH=$PWD:$PATH no_proxy=127.0.0.1 " + strings.Join(s.aws.Environ(), " ") + "\n" + strings.NewReplacer(
+	return onNode(s.site) + "cd " + s.dir + "; export PATH=$PWD:$PATH no_proxy=127.0.0.1 " + strings.Join(s.aws.Environ(), " ") + "\n" + strings.NewReplacer(
 		"registry hooks", "exec registry hooks", "8080", s.port, "https://10.0.0.1:4001", s.Nodes[0].URL, "/etc/rollcall", s.Nodes[0].Path("etc/rollcall"),
 		"https://sqs.eu-west-1.amazonaws.com", "http://127.0.0.1",
 	).Replace(block)
 }
 
-// serve starts a web server, and returns its address and its count of visitors' POSTs.
-func (s *autoscalingSite) serve(address string) (string, *atomic.Int64) {
-	var posts atomic.Int64
-	return lbtest.Serve(s.t, address, func(_ http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
-			posts.Add(1)
-		}
-	}), &posts
-}
-
 // launch joins a machine under its instance ID.
-func (s *autoscalingSite) launch(id string) *atomic.Int64 {
-	address, posts := s.serve("127.0.0.1:0")
-	h, err := s.JoinHost(s.t.Context(), testsite.HostOptions{Name: id, Address: address})
-	must(s.t, err)
-	must(s.t, h.Agent.Start())
-	return posts
-}
+func (s *autoscalingSite) launch(id string) *host { return s.addNamed(s.t, id, "", "") }
 
-func (s *autoscalingSite) awaitTraffic(hosts ...*atomic.Int64) {
+func (s *autoscalingSite) awaitTraffic(hosts ...*host) {
 	s.t.Helper()
-	for _, posts := range hosts {
-		before := posts.Load()
-		lbtest.Eventually(s.t, 30*time.Second, "a host gets requests", func() bool { return posts.Load() > before+3 })
+	for _, h := range hosts {
+		before := h.Posts.Load()
+		lbtest.Eventually(s.t, 30*time.Second, "a host gets requests", func() bool { return h.Posts.Load() > before+3 })
 	}
 }
 
 // Group sync, a listing command, the queue and the drain endpoint work with the cluster's credentials and the plain name of its service.
 func TestAutoscaling(t *testing.T) {
 	runsLight(t)
-	s := &autoscalingSite{Site: startSite(t, testsite.Options{}), t: t, dir: t.TempDir(), port: lbtest.FreePort(t)}
+	s := &autoscalingSite{site: startSite(t, testsite.Options{}), t: t, dir: t.TempDir(), port: lbtest.FreePort(t)}
 	s.aws = hookstest.New(t, &s.queue)
-	lb := startBalancerOf(t, s.Site)
-	_, ofGroup := s.serve("127.0.0.7:" + s.port)
-	_, listed := s.serve("127.0.0.8:" + s.port)
+	lb := s.addBalancer(t, withHAProxy)
+	ofGroup := startHost(t, testsite.AppOptions{IP: "127.0.0.7", Port: s.port})
+	listed := startHost(t, testsite.AppOptions{IP: "127.0.0.8", Port: s.port})
 	s.aws.SetMember("i-7", "InService")
 	childtest.WriteScript(t, s.dir+"/hcloud", "#!/bin/sh\necho web8 127.0.0.8")
 	for _, words := range []string{"--group web", "hcloud", "--queue https"} {
 		lbtest.Start(t, "sh", "-ec", s.script(words))
 	}
 	queued, hooked := s.launch("i-1"), s.launch("i-0abc")
-	runScript(t, s.dir, onNode(s.Site)+"registry applied /services/web/i-7 --healthy")
+	runScript(t, s.dir, onNode(s.site)+"registry applied /services/web/i-7 --healthy")
 	load := lbtest.StartLoad(t, lb.Port, 150)
 	s.awaitTraffic(ofGroup, listed, queued, hooked)
 
@@ -83,9 +64,9 @@ func TestAutoscaling(t *testing.T) {
 	s.queue.Send(s.aws.Begin("end", "i-1", "TERMINATING", "EC2"))
 	runScript(t, s.dir, strings.TrimSpace(s.script("/drain"))+" | grep gone")
 	lbtest.Eventually(t, time.Minute, "the group continues", func() bool { return !s.aws.Waits("end") })
-	before := queued.Load() + hooked.Load()
+	before := queued.Posts.Load() + hooked.Posts.Load()
 	s.awaitTraffic(ofGroup, listed)
-	if late, failures := queued.Load()+hooked.Load()-before, load.Stop(); late > 0 || len(failures) > 0 {
+	if late, failures := queued.Posts.Load()+hooked.Posts.Load()-before, load.Stop(); late > 0 || len(failures) > 0 {
 		t.Errorf("%d requests have reached machines that may terminate; failures: %.1000q", late, failures)
 	}
 }
@@ -94,8 +75,8 @@ func TestAutoscaling(t *testing.T) {
 func TestStatusOfJoinedCluster(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{})
-	startBalancerOf(t, s)
-	nodetest.Set(t, s.Client, "/services/web/a", lbtest.Serve(t, "127.0.0.1:0", func(http.ResponseWriter, *http.Request) {}))
+	s.addBalancer(t, withHAProxy)
+	s.list(t, startHost(t, testsite.AppOptions{Name: "a"}))
 	stamp := func(days int) string { return time.Now().AddDate(0, 0, days).Format(time.RFC3339) }
 	for _, step := range []struct {
 		script string

@@ -88,5 +88,5 @@ func (q *quickstart) restores() {
 
 	q.wantOutput(failing("registry get /creds/web/db --endpoints https://10.0.0.2:4001"), "vm3", "swordfish")
 	q.wantOutput(failing("ROLLCALL_CLIENT_CONFIG=vm5/etc/rollcall/client.yaml registry ls /"), "vm3", "host vm5 was revoked")
-	q.do("vm2", "registry status")
+	q.runBlock(q.sh("registry status --all"), "vm2")
 }

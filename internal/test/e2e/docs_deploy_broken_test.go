@@ -17,17 +17,21 @@ import (
 // Probation cannot help here: the site has nginx, three hosts and no traffic.
 func TestRollingDeployOfBrokenRelease(t *testing.T) {
 	runsLight(t)
-	lbtest.Program(t, "nginx")
 	site := startSite(t, testsite.Options{})
-	lb, err := site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Nginx: true})
-	must(t, err)
-	must(t, lb.Start(t.Context()))
+	lb := site.addBalancer(t, withNginx)
 	d := &nodetest.LbsyncDir{Path: t.TempDir()}
 	job := inJob(t, site, "web") + inDeployDir
 	broken := map[string]*atomic.Bool{"fe1": {}, "fe2": {}, "fe3": {}}
 	addresses := map[string]string{}
 	for name, isBroken := range broken {
-		addresses[name] = startBreakableHost(t, site, name, isBroken)
+		h := site.addNamed(t, name, "", "")
+		h.Handle(func(w http.ResponseWriter, _ *http.Request) {
+			if isBroken.Load() {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+			_, _ = io.WriteString(w, name)
+		}, nil)
+		addresses[name] = h.Addr()
 		runScript(t, d.Path, job+"registry applied --healthy /services/web/"+name)
 	}
 	writeDeployExamples(t, d, addresses, func(_ http.ResponseWriter, r *http.Request) {
@@ -62,20 +66,4 @@ func TestRollingDeployOfBrokenRelease(t *testing.T) {
 			runScript(t, d.Path, job+"registry undrain web/fe1 --reason deploy; registry undrain fe1 --reason deploy --wait 1m")
 		})
 	}
-}
-
-// startBreakableHost joins a host whose check always passes, and returns its address. Its pages have its name, unless it is broken.
-func startBreakableHost(t *testing.T, site *testsite.Site, name string, broken *atomic.Bool) string {
-	t.Helper()
-	address := lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
-		if broken.Load() && r.URL.Path != "/health" {
-			w.WriteHeader(http.StatusInternalServerError)
-			return
-		}
-		_, _ = io.WriteString(w, name)
-	})
-	h, err := site.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: address, Check: "/health"})
-	must(t, err)
-	must(t, h.Agent.Start())
-	return address
 }

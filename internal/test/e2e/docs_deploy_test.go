@@ -3,7 +3,6 @@ package e2e
 import (
 	"flag"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -103,44 +102,41 @@ func runScript(t *testing.T, dir, script string) {
 	}
 }
 
-// A deployedHost is a web server that a deploy stops and starts.
-type deployedHost struct {
-	addr     string
-	requests atomic.Int64
+// A deployTarget is a host that a deploy stops and starts.
+type deployTarget struct {
+	*host
+	requests atomic.Int64 // without those of check-page
 	deploys  atomic.Int64
-
-	mu     sync.Mutex // guards server, and is held during a deploy
-	server *http.Server
+	mu       sync.Mutex // held during a deploy
 }
 
-func (h *deployedHost) start(t *testing.T) {
+func startDeployTarget(t *testing.T, s *site, name, ip string) *deployTarget {
 	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", h.addr)
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if r.Host != "www.example.com" { // check-page is no visitor.
+	h := &deployTarget{host: startHost(t, testsite.AppOptions{Name: name, IP: ip})}
+	h.Handle(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Host != "www.example.com" {
 			h.requests.Add(1)
 		}
 		time.Sleep(50 * time.Millisecond)
-	})}
-	h.server = server
-	go func() { _ = server.Serve(listener) }() // It ends with Close.
+	}, nil)
+	_, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: "127.0.0.1:1"}) // Its agent does not run.
+	must(t, err)
+	s.list(t, h.host)
+	s.mustRun(t, "applied", "--healthy", h.Key)
+	return h
 }
 
 // deploy cuts all connections, and refuses new ones for a time.
-func (h *deployedHost) deploy(t *testing.T, downtime time.Duration) {
+func (h *deployTarget) deploy(t *testing.T, downtime time.Duration) {
 	t.Helper()
 	if !h.mu.TryLock() {
-		t.Errorf("two deploys are at %s at the same time", h.addr)
+		t.Errorf("two deploys are at %s at the same time", h.Name)
 		return
 	}
 	defer h.mu.Unlock()
-	_ = h.server.Close()
+	h.set(t, testsite.Dead)
 	time.Sleep(downtime)
-	h.start(t)
+	h.set(t, testsite.Healthy)
 	h.deploys.Add(1)
 }
 
@@ -149,17 +145,12 @@ func (h *deployedHost) deploy(t *testing.T, downtime time.Duration) {
 func TestRollingDeploy(t *testing.T) {
 	runsLight(t)
 	site := startSite(t, testsite.Options{})
-	lb, d := startBalancerOf(t, site), &nodetest.LbsyncDir{Path: t.TempDir()}
-	hosts := map[string]*deployedHost{"fe1": {addr: "127.0.0.2:" + lbtest.FreePort(t)}, "fe2": {addr: "127.0.0.3:" + lbtest.FreePort(t)}}
-	for name, h := range hosts {
-		h.start(t)
-		t.Cleanup(func() { _ = h.server.Close() })
-		_, err := site.JoinHost(t.Context(), testsite.HostOptions{Name: name, Address: "127.0.0.1:1"}) // Its agent does not run.
-		must(t, err)
-		nodetest.Set(t, site.Client, "/services/web/"+name, h.addr)
-		runScript(t, d.Path, onNode(site)+"registry applied --healthy /services/web/"+name)
-	}
-	addresses := map[string]string{"fe1": hosts["fe1"].addr, "fe2": hosts["fe2"].addr}
+	lb := site.addBalancer(t, withHAProxy)
+	d := &nodetest.LbsyncDir{Path: t.TempDir()}
+	fe1 := startDeployTarget(t, site, "fe1", "127.0.0.2")
+	fe2 := startDeployTarget(t, site, "fe2", "127.0.0.3")
+	hosts := map[string]*deployTarget{"fe1": fe1, "fe2": fe2}
+	addresses := map[string]string{"fe1": fe1.Addr(), "fe2": fe2.Addr()}
 	writeDeployExamples(t, d, addresses, func(_ http.ResponseWriter, r *http.Request) {
 		downtime, _ := time.ParseDuration(r.FormValue("downtime"))
 		if h := hosts[r.FormValue("host")]; h != nil {
@@ -167,7 +158,6 @@ func TestRollingDeploy(t *testing.T) {
 		}
 	})
 	load := lbtest.StartLoad(t, lb.Port, 100)
-	fe1, fe2 := hosts["fe1"], hosts["fe2"]
 	job := inJob(t, site, "web")
 	run := func(script string, want1, want2 int64) {
 		t.Helper()

@@ -17,12 +17,13 @@ import (
 // The host keeps its weight, as in a set-up without outlier detection.
 func TestRetriesHideNoHost(t *testing.T) {
 	runsLight(t)
-	s := &answersSite{site: startSite(t, testsite.Options{})}
-	s.succeeds(t, "service", "set", "web", "--outlier-detection=false")
-	b, prefix := startBalancerOf(t, s.site), s.site.Prefix("web")
-	for name, code := range map[string]int{"/good": http.StatusOK, "/bad": http.StatusServiceUnavailable} {
-		nodetest.Set(t, s.site.Client, prefix+name, lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }))
-	}
+	s := startSite(t, testsite.Options{})
+	s.mustRun(t, "service", "set", "web", "--outlier-detection=false")
+	b := s.addBalancer(t, withHAProxy)
+	s.list(t, startHost(t, testsite.AppOptions{Name: "good"}))
+	bad := startHost(t, testsite.AppOptions{Name: "bad"})
+	bad.Handle(answersWith(http.StatusServiceUnavailable), nil)
+	s.list(t, bad)
 	metricIs := func(name, value string) bool {
 		line := regexp.MustCompile(`(?m)^rollcall_lbsync_target_` + name + `\{.*\} ` + value + `$`)
 		return line.MatchString(nodetest.Answer(t, http.MethodGet, "http://"+b.Status+"/metrics", ""))
@@ -37,13 +38,13 @@ func TestRetriesHideNoHost(t *testing.T) {
 	if !metricIs("failed_requests_total", "[01]") {
 		t.Error("visitors have lost more than the request that turns retries on")
 	}
-	problem := prefix + "/bad: " + traffic.HostFault
+	problem := bad.Key + ": " + traffic.HostFault
 	lbtest.Eventually(t, time.Minute, "the page names the host", func() bool { return strings.Contains(s.page(t, "/ui"), problem) })
-	if code, out := s.ask(t.Context(), "status"); code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+prefix+"/bad") {
+	if code, out := s.ask(t.Context(), "status"); code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+bad.Key) {
 		t.Errorf("status exits with %d:\n%s", code, out)
 	}
 
-	s.succeeds(t, "drain", prefix+"/bad", "--wait", "30s")
-	s.succeeds(t, "status")
+	s.mustRun(t, "drain", bad.Key, "--wait", "30s")
+	s.mustRun(t, "status")
 	lbtest.Eventually(t, 30*time.Second, "the metric omits the drained host", func() bool { return metricIs("failing_hosts", "0") })
 }

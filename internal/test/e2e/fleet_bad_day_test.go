@@ -56,18 +56,17 @@ func (f *fleet) byMessagesOnBadDay(t *testing.T) registerFunc {
 		}
 		lbtest.Eventually(t, 2*time.Minute, id+" "+transition, func() bool { return !aws.Waits(token) })
 	}
-	return func(t *testing.T, name string, h *webHost) (end func()) {
+	return func(t *testing.T, name string, h *host) (end func()) {
 		t.Helper()
-		time.Sleep(time.Until(h.works))
-		h.checks.Store(fleetRise)
+		awaitWarm(h)
 		running, switchOff := context.WithCancel(t.Context())
 		repeat(running, 300*time.Millisecond, func(ctx context.Context) {
-			_, _ = c.Set(ctx, "/services/web/"+name, h.server.Addr, client.SetOptions{TTL: 15 * time.Second}) // The next one follows.
+			_, _ = c.Set(ctx, "/services/web/"+name, h.Addr(), client.SetOptions{TTL: 15 * time.Second}) // The next one follows.
 		})
 		isOut := func() {
-			h.checks.Store(0) // A request counts as a fault now.
+			h.ExpectsNoVisits.Store(true)
 			time.Sleep(time.Second)
-			h.checks.Store(fleetRise)
+			h.ExpectsNoVisits.Store(false)
 		}
 		transit(name, "LAUNCHING", "AutoScalingGroup")
 		return func() {

@@ -3,7 +3,6 @@ package e2e
 import (
 	"flag"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -17,8 +16,8 @@ import (
 	"rollcall/internal/register/cloud/cloudtest"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/lbtest/ports"
 )
 
 var fleetHosts = flag.Int("fleet.hosts", 10, "how many hosts end in each test of TestFleet")
@@ -42,9 +41,9 @@ func TestFleet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runsHeavy(t)
 			f := test.start(t)
-			stays := newWebHost(t)
+			stays := startWarmingHost(t)
 			t.Cleanup(f.byAgent(t)(t, "stays", stays))
-			stays.awaitVisit(t, f)
+			f.awaitVisit(t, stays)
 			f.awaitApplied(t, "stays")
 			f.register = test.register(f, t)
 			before, load := reloadsOf(t, f.url), lbtest.StartLoad(t, f.port, 400, traceKept)
@@ -68,7 +67,7 @@ func TestFleet(t *testing.T) {
 }
 
 // A registerFunc registers a host. When end returns, the host may be switched off.
-type registerFunc func(t *testing.T, name string, h *webHost) (end func())
+type registerFunc func(t *testing.T, name string, h *host) (end func())
 
 // A fleet is a node with lbsync, a real balancer, and the hosts that register.
 type fleet struct {
@@ -141,29 +140,18 @@ func (f *fleet) turnOver(t *testing.T) {
 // live is the life of one host.
 func (f *fleet) live(t *testing.T, number int) {
 	t.Helper()
-	h := newWebHost(t)
+	h := startWarmingHost(t)
 	end := f.register(t, fmt.Sprintf("fe%d", number), h)
-	h.awaitVisit(t, f)
+	f.awaitVisit(t, h)
 	began := time.Now()
 	end()
-	_ = h.server.Close() // Requests under way fail.
+	h.set(t, testsite.Dead) // Requests under way fail.
 	f.mu.Lock()
 	f.took = append(f.took, time.Since(began))
 	f.mu.Unlock()
-	if n := h.early.Load(); n > 0 {
+	if n := h.Unexpected.Load(); n > 0 {
 		t.Errorf("%d requests before the check has passed", n)
 	}
-}
-
-// A webHost is a web server that needs some time before it works.
-type webHost struct {
-	server  *http.Server
-	environ []string // of its agent, beside the test's
-	works   time.Time
-	checks  atomic.Int32 // good ones
-	early   atomic.Int32 // requests before there were enough of them
-	visited chan struct{}
-	visit   sync.Once
 }
 
 const (
@@ -171,63 +159,56 @@ const (
 	warmingTime = 300 * time.Millisecond
 )
 
-func newWebHost(t *testing.T) *webHost {
+// startWarmingHost starts a host whose check fails for some time. It expects no visitor before an agent can have found it healthy.
+func startWarmingHost(t *testing.T) *host {
 	t.Helper()
-	h := &webHost{works: time.Now().Add(warmingTime), visited: make(chan struct{})}
-	var err error
-	if h.server, err = ports.Serve(t.Context(), "127.0.0.2:0", h); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = h.server.Close() }) // Nobody asks it any more.
+	h := newHost(t, testsite.AppOptions{IP: "127.0.0.2"})
+	h.SetPageTime(5 * time.Millisecond) // Some requests are under way at each moment.
+	h.ExpectsNoVisits.Store(true)
+	warm := time.Now().Add(warmingTime)
+	h.Handle(nil, func(w http.ResponseWriter, _ *http.Request) {
+		if time.Now().Before(warm) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		} else if h.PassedChecks.Add(1) == fleetRise {
+			h.ExpectsNoVisits.Store(false)
+		}
+	})
+	h.set(t, testsite.Healthy)
 	return h
 }
 
-// ServeHTTP answers checks and clients.
-func (h *webHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == "/healthz" {
-		if time.Now().Before(h.works) {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			return
-		}
-		h.checks.Add(1)
-		return
-	}
-	if h.checks.Load() < fleetRise {
-		h.early.Add(1)
-	}
-	_, _ = io.Copy(io.Discard, r.Body) // The client tells when something is wrong.
-	time.Sleep(5 * time.Millisecond)   // Some requests are under way at each moment.
-	h.visit.Do(func() { close(h.visited) })
+// awaitWarm is for a host without an agent.
+func awaitWarm(h *host) {
+	time.Sleep(warmingTime)
+	h.ExpectsNoVisits.Store(false)
 }
 
-// awaitVisit waits until a client's request has come.
-func (h *webHost) awaitVisit(t *testing.T, f *fleet) {
+// awaitVisit waits until a visitor has come to a host.
+func (f *fleet) awaitVisit(t *testing.T, h *host) {
 	t.Helper()
-	for limit := time.Now().Add(30 * time.Second); time.Now().Before(limit); {
-		select {
-		case <-h.visited:
+	for limit := time.Now().Add(30 * time.Second); h.Visits.Load() == 0; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(limit) {
+			t.Error("a host gets no requests")
 			return
-		case <-time.After(100 * time.Millisecond):
-			_, _ = lbtest.Get(t.Context(), f.port) // There may be no load yet.
 		}
+		_, _ = lbtest.Get(t.Context(), f.port) // There may be no load yet.
 	}
-	t.Error("a host gets no requests")
 }
 
 // byAgent has hosts end by a signal to their agent, as at a shutdown.
 func (f *fleet) byAgent(*testing.T) registerFunc {
-	return func(t *testing.T, name string, h *webHost) (end func()) {
+	return func(t *testing.T, name string, h *host) (end func()) {
 		t.Helper()
-		return f.startAgent(t, name, h)
+		return f.startAgent(t, name, h, nil)
 	}
 }
 
 // startAgent starts the agent of a host.
-func (f *fleet) startAgent(t *testing.T, name string, h *webHost, args ...string) (stop func()) {
+func (f *fleet) startAgent(t *testing.T, name string, h *host, environ []string, args ...string) (stop func()) {
 	t.Helper()
-	agent := nodetest.NewProcess(t, f.log, append(os.Environ(), h.environ...), append([]string{
-		raceProgram(t), "register", "--endpoints", f.url, "--key", "/services/web/" + name, "--value", h.server.Addr,
-		"--check", "http://" + h.server.Addr + "/healthz", "--check-interval=100ms", fmt.Sprint("--rise=", fleetRise),
+	agent := nodetest.NewProcess(t, f.log, append(os.Environ(), environ...), append([]string{
+		raceProgram(t), "register", "--endpoints", f.url, "--key", "/services/web/" + name, "--value", h.Addr(),
+		"--check", "http://" + h.Addr() + "/healthz", "--check-interval=100ms", fmt.Sprint("--rise=", fleetRise),
 	}, args...)...)
 	agent.Patience = time.Minute // The balancer has to let go of the host first.
 	agent.Run(t)
@@ -236,16 +217,15 @@ func (f *fleet) startAgent(t *testing.T, name string, h *webHost, args ...string
 
 // byMetadata has the cloud tell a host that its machine ends. Its group waits until the agent lets it go on.
 func (f *fleet) byMetadata(*testing.T) registerFunc {
-	return func(t *testing.T, name string, h *webHost) (end func()) {
+	return func(t *testing.T, name string, h *host) (end func()) {
 		t.Helper()
 		aws := cloudtest.StartAWS(t)
-		h.environ = aws.Environ()
-		stop := f.startAgent(t, name, h, "--cloud=aws", "--lifecycle-hook=drain")
+		stop := f.startAgent(t, name, h, aws.Environ(), "--cloud=aws", "--lifecycle-hook=drain")
 		return func() {
 			aws.SetStates("", "Terminating:Wait")
 			aws.Set("autoscaling/target-lifecycle-state", "Terminated")
 			lbtest.Eventually(t, time.Minute, name+" may end", func() bool { return aws.Completed() != "" })
-			_ = h.server.Close() // Before the agent: it runs until the machine is off.
+			h.set(t, testsite.Dead) // Before the agent: it runs until the machine is off.
 			stop()
 		}
 	}
@@ -265,11 +245,10 @@ func (f *fleet) byMessages(t *testing.T) registerFunc {
 		queue.Send(aws.Begin(id+transition, id, transition, ""))
 		lbtest.Eventually(t, time.Minute, id+" "+transition, func() bool { return !aws.Waits(id + transition) })
 	}
-	return func(t *testing.T, name string, h *webHost) (end func()) {
+	return func(t *testing.T, name string, h *host) (end func()) {
 		t.Helper()
-		time.Sleep(time.Until(h.works))
-		h.checks.Store(fleetRise)
-		nodetest.Set(t, c, "/services/web/"+name, h.server.Addr)
+		awaitWarm(h)
+		nodetest.Set(t, c, "/services/web/"+name, h.Addr())
 		transit(t, name, "LAUNCHING")
 		return func() { transit(t, name, "TERMINATING") }
 	}

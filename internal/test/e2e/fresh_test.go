@@ -18,11 +18,11 @@ import (
 // A joined load balancer repeats a request only if its host has refused it.
 func TestFreshRetries(t *testing.T) {
 	runsLight(t)
-	hosts := newFaultyHosts(t)
-	s := hosts.join(t, newRollcallSide(t, testsite.Options{}))
+	hosts := startHostGroup(t)
+	port := hosts.serve(t)
 	runsOnce := func(name string, fault http.HandlerFunc) {
 		hosts.set(fault, works)
-		if _, arrived := hosts.send(s.port, "GET", 2, ""); arrived != 2 {
+		if _, arrived := hosts.send(port, "GET", 2, ""); arrived != 2 {
 			t.Errorf("%s: 2 GETs arrived %d times", name, arrived)
 		}
 		hosts.set(works, works)
@@ -34,20 +34,20 @@ func TestFreshRetries(t *testing.T) {
 
 	const n = 40
 	hosts[:3].set(answersWith(503), works)
-	if good, _ := hosts.send(s.port, "GET", n, goodPage); good < n-1 {
+	if good, _ := hosts.send(port, "GET", n, goodPage); good < n-1 {
 		t.Errorf("%d of %d refused GETs were lost, want only the first", n-good, n)
 	}
-	if _, arrived := hosts.send(s.port, "POST", n, ""); arrived != n {
+	if _, arrived := hosts.send(port, "POST", n, ""); arrived != n {
 		t.Errorf("%d refused POSTs arrived %d times", n, arrived)
 	}
 	runsOnce("crash", closes)
 	runsOnce("502", answersWith(502))
 	runsOnce("504", answersWith(504))
 	hosts[:3].set(answersWith(503), works)
-	if good, _ := hosts.send(s.port, "GET", n, goodPage); good != n {
+	if good, _ := hosts.send(port, "GET", n, goodPage); good != n {
 		t.Errorf("%d refused GETs were lost after errors that were not retried", n-good)
 	}
-	hosts.checkOutage(t, s.port, 400*1.15+3*15)
+	hosts.checkOutage(t, port, 400*1.15+3*15)
 }
 
 // One host sends 103 Early Hints and then 503. No request hangs, and no more fail than without retries.
@@ -56,8 +56,8 @@ func TestEarlyHints(t *testing.T) {
 	const hints, refusal = "HTTP/1.1 103 Early Hints\r\n\r\n", "HTTP/1.1 503 No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
 	for name, packets := range map[string][]string{"together": {hints + refusal}, "apart": {hints, refusal}} {
 		t.Run(name, func(t *testing.T) {
-			hosts := newFaultyHosts(t)
-			s := hosts.join(t, newRollcallSide(t, testsite.Options{}))
+			hosts := startHostGroup(t)
+			port := hosts.serve(t)
 			hosts[:1].set(func(w http.ResponseWriter, _ *http.Request) {
 				conn, _, err := http.NewResponseController(w).Hijack()
 				if err != nil {
@@ -73,7 +73,7 @@ func TestEarlyHints(t *testing.T) {
 			const rounds = 4
 			got := map[string]int{}
 			for range rounds * len(hosts) {
-				got[sendRequest(s.port, "GET")]++
+				got[sendRequest(port, "GET").Result]++
 			}
 			if refused := got["503 "]; refused > rounds || refused+got[goodPage] != rounds*len(hosts) {
 				t.Errorf("visitors got %v", got)
@@ -84,17 +84,18 @@ func TestEarlyHints(t *testing.T) {
 
 func TestVisitorsAddress(t *testing.T) {
 	runsLight(t)
-	hosts := newFaultyHosts(t)
-	s := newRollcallSide(t, testsite.Options{})
-	must(t, s.balancer.AddRule("http-request allow"))
-	hosts.join(t, s)
+	hosts := startHostGroup(t)
+	s := startSite(t, testsite.Options{})
+	b := s.joinBalancer(t, withHAProxy)
+	must(t, b.AddRule("http-request allow"))
+	port := hosts.serveAt(t, s, b)
 	seen := make(chan http.Header, 1)
 	hosts.set(func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/address" {
 			seen <- r.Header
 		}
 	}, works)
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+s.port+"/address", http.NoBody)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+port+"/address", http.NoBody)
 	must(t, err)
 	for name := range strings.FieldsSeq(`X-Forwarded-For X_Forwarded_For Forwarded Forwarded-For X-Forwarded X-Original-Forwarded-For X-Real-IP
 		Client-IP X-Client-IP True-Client-IP X-Cluster-Client-IP Fastly-Client-IP CF-Connecting-IP`) {
@@ -116,20 +117,21 @@ func TestVisitorsAddress(t *testing.T) {
 // With the manual's lines, only a CDN can name the visitor, in each request of a connection.
 func TestVisitorsAddressBehindCDN(t *testing.T) {
 	runsLight(t)
-	hosts := newFaultyHosts(t)
-	s := newRollcallSide(t, testsite.Options{})
+	hosts := startHostGroup(t)
+	s := startSite(t, testsite.Options{})
+	b := s.joinBalancer(t, withHAProxy)
 	blocks := fenced(t, "lbsync.md", "haproxy")
-	must(t, s.balancer.Write("cdn.txt", "127.0.1.8/31\n"))
-	added := strings.ReplaceAll(blocks[1], "/etc/haproxy/cdn.txt", s.balancer.Path("cdn.txt"))
-	must(t, s.balancer.Edit(s.balancer.Frontend, blocks[0], added+"\n"+blocks[0]))
-	hosts.join(t, s)
+	must(t, b.Write("cdn.txt", "127.0.1.8/31\n"))
+	added := strings.ReplaceAll(blocks[1], "/etc/haproxy/cdn.txt", b.Path("cdn.txt"))
+	must(t, b.Edit(b.Frontend, blocks[0], added+"\n"+blocks[0]))
+	port := hosts.serveAt(t, s, b)
 	hosts.set(func(w http.ResponseWriter, r *http.Request) { w.Header()["Seen"] = r.Header["X-Forwarded-For"] }, works)
 	for sender, want := range map[int][]string{7: {"127.0.1.7", "127.0.1.7"}, 8: {"192.0.2.1", "2001:db8::2"}} {
 		client := newClient(sender)
 		client.Transport.(*http.Transport).DisableKeepAlives = false
 		var got []string
 		for _, visitor := range []string{"192.0.2.1", "2001:db8::2"} {
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+s.port, http.NoBody)
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+port, http.NoBody)
 			must(t, err)
 			req.Header.Set("X-Forwarded-For", "192.0.2.99, "+visitor)
 			resp, err := client.Do(req)
@@ -144,15 +146,15 @@ func TestVisitorsAddressBehindCDN(t *testing.T) {
 	}
 }
 
-// A shortQueueHost has a short accept queue. While that is full, the kernel ignores new connections, as a dead machine does.
-type shortQueueHost struct {
+// An acceptQueue is that of a host, and can become short. While that is full, the kernel ignores new connections, as a dead machine does.
+type acceptQueue struct {
 	*net.TCPListener
 	// Until busyUntil, in Unix nanoseconds, the host accepts one connection in each pause.
 	busyUntil atomic.Int64
 	pause     time.Duration
 }
 
-func (h *shortQueueHost) Accept() (net.Conn, error) {
+func (h *acceptQueue) Accept() (net.Conn, error) {
 	conn, err := h.TCPListener.Accept()
 	time.Sleep(min(h.pause, time.Until(time.Unix(0, h.busyUntil.Load()))))
 	if time.Now().UnixNano() >= h.busyUntil.Load() {
@@ -161,14 +163,14 @@ func (h *shortQueueHost) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-func (h *shortQueueHost) setQueue(length int) {
+func (h *acceptQueue) setQueue(length int) {
 	if raw, err := h.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { _ = syscall.Listen(int(fd), length) }) // Both fail only once the listener is closed.
 	}
 }
 
 // beBusy fills the queue.
-func (h *shortQueueHost) beBusy(d time.Duration) {
+func (h *acceptQueue) beBusy(d time.Duration) {
 	h.busyUntil.Store(time.Now().Add(d).UnixNano())
 	h.setQueue(1)
 	for range 4 {
@@ -178,11 +180,11 @@ func (h *shortQueueHost) beBusy(d time.Duration) {
 	}
 }
 
-func newShortQueueHost(t *testing.T, pause time.Duration) *shortQueueHost {
+func newAcceptQueue(t *testing.T, pause time.Duration) *acceptQueue {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must(t, err)
-	h := &shortQueueHost{TCPListener: l, pause: pause}
+	h := &acceptQueue{TCPListener: l, pause: pause}
 	server := &http.Server{Handler: http.HandlerFunc(works), ReadHeaderTimeout: time.Minute}
 	server.SetKeepAlivesEnabled(false)
 	go func() { _ = server.Serve(h) }() // It ends with the test.
@@ -215,15 +217,15 @@ func TestFullAcceptQueues(t *testing.T) {
 	cases.Wait()
 }
 
-// start returns both sides, each with its own hosts, and those hosts that are to be busy.
-func (c queueCase) start(t *testing.T) (rollcall, static *side, busy []*shortQueueHost) {
+// start returns the ports of both sides, each with its own hosts, and those hosts that are to be busy.
+func (c queueCase) start(t *testing.T) (rollcall, static string, busy []*acceptQueue) {
 	t.Helper()
-	rollcall = newRollcallSide(t, testsite.Options{})
+	s := startSite(t, testsite.Options{})
 	var servers []string
 	for i := range c.hosts {
-		host := newShortQueueHost(t, c.pause)
-		twin := newShortQueueHost(t, c.pause)
-		machine, err := rollcall.site.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: host.Addr().String(), Check: c.check})
+		host := newAcceptQueue(t, c.pause)
+		twin := newAcceptQueue(t, c.pause)
+		machine, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: fmt.Sprint("h", i), Address: host.Addr().String(), Check: c.check})
 		must(t, err)
 		must(t, machine.Agent.Start())
 		servers = append(servers, twin.Addr().String())
@@ -232,9 +234,9 @@ func (c queueCase) start(t *testing.T) (rollcall, static *side, busy []*shortQue
 		}
 	}
 	static = startStaticSide(t, "http", defaultService, staticBackend(defaultService, "", servers))
-	must(t, rollcall.balancer.Start(t.Context()))
+	rollcall = s.addBalancer(t, withHAProxy).Port
 	for i := range c.hosts {
-		rollcall.registry(t, "applied", fmt.Sprint(rollcall.site.Prefix(defaultService), "/h", i), "--healthy")
+		s.mustRun(t, "applied", fmt.Sprint(s.Prefix(defaultService), "/h", i), "--healthy")
 	}
 	return rollcall, static, busy
 }
@@ -246,31 +248,26 @@ func (c queueCase) run(t *testing.T) {
 		filling.Go(func() { h.beBusy(c.length) })
 	}
 	filling.Wait()
-	client := newClient(1)
-	client.Timeout = 30 * time.Second
-	got := askSides(c.length+3*time.Second, 100*time.Millisecond, func(port string, _ int) string {
-		began := time.Now()
-		resp, err := client.Post("http://127.0.0.1:"+port, "", http.NoBody)
-		if err != nil {
-			return "no answer"
-		}
-		defer resp.Body.Close()
+	send := func(port string, _ int) testsite.Visit {
+		v := testsite.Visitor{IP: "127.0.1.1", Method: http.MethodPost, Timeout: 30 * time.Second}.Visit(t.Context(), port)
 		switch {
-		case resp.StatusCode != http.StatusOK:
-			return resp.Status
-		case time.Since(began) > 4*time.Second:
-			return "slow"
+		case v.Status != http.StatusOK:
+		case v.Took > 4*time.Second:
+			v.Result = "slow"
+		default:
+			v.Result = "quick"
 		}
-		return "quick"
-	}, rollcall, static)
+		return v
+	}
+	got := testsite.Visitors{Gap: pageGap, Send: send}.For(c.length+3*time.Second, rollcall, static)
 	t.Logf("Rollcall: %v; static: %v", got[rollcall], got[static])
-	if len(got[static].wrong(0, "quick")) == 0 {
+	if len(got[static].Wrong(0, "quick")) == 0 {
 		t.Fatal("no queue was full")
 	}
-	if lost := got[rollcall].wrong(0, "quick", "slow"); len(lost) > 0 {
+	if lost := got[rollcall].Wrong(0, "quick", "slow"); len(lost) > 0 {
 		t.Errorf("Rollcall lost %v", lost)
 	}
-	if late := got[rollcall].wrong(0, "quick"); c.busy < c.hosts && len(late) > 0 {
+	if late := got[rollcall].Wrong(0, "quick"); c.busy < c.hosts && len(late) > 0 {
 		t.Errorf("requests waited for the silent host: %v", late)
 	}
 }

@@ -70,7 +70,7 @@ func (v *poolView) RoundTrip(r *http.Request) (*http.Response, error) {
 	began := time.Now()
 	resp, err := v.transport.RoundTrip(r)
 	if err == nil {
-		v.see(resp.Header.Get(answererHeader), began)
+		v.see(resp.Header.Get(testsite.HostHeader), began)
 	}
 	return resp, err
 }

@@ -47,9 +47,9 @@ var hangKinds = []hangKind{
 		name: "node is isolated and takes changes", ofNode: true, needsLbsyncs: true, limit: isolationLimit, begin: (*hangingSite).isolate,
 		shows: func(s *hangingSite, changed time.Time) { s.watchFor(time.Until(changed.Add(isolationLimit))) },
 	},
-	{name: "lbsync is stopped", blinds: 1, begin: func(s *hangingSite) func() { return s.pause(s.balancers[0].Lbsync) }},
+	{name: "lbsync is stopped", blinds: 1, begin: func(s *hangingSite) func() { return s.pause(s.site.balancers[0].Lbsync) }},
 	{name: "lbsync drops packets", blinds: 1, begin: func(s *hangingSite) func() { return s.cutOff(s.balancerNet) }},
-	{name: "HAProxy is stopped", blinds: 1, begin: func(s *hangingSite) func() { return s.pause(s.balancers[0].Proxy) }},
+	{name: "HAProxy is stopped", blinds: 1, begin: func(s *hangingSite) func() { return s.pause(s.site.balancers[0].Proxy) }},
 	{name: "agent is stopped", begin: func(s *hangingSite) func() { s.excuseBystander(); return s.pause(s.bystander.Agent) }},
 	{name: "agent drops packets", begin: func(s *hangingSite) func() { s.excuseBystander(); return s.cutOff(s.hostNet) }},
 	{name: "disk is frozen", begin: (*hangingSite).freeze, shows: (*hangingSite).awaitStall},
@@ -104,12 +104,12 @@ func (s *hangingSite) freeze() (end func()) {
 }
 
 func (s *hangingSite) awaitStall(changed time.Time) {
-	pollSlowly(s.t, hangPatience, "/readyz fails", func() bool { return s.readiness(s.balancers[0]) == http.StatusServiceUnavailable })
+	pollSlowly(s.t, hangPatience, "/readyz fails", func() bool { return s.readiness(s.site.balancers[0]) == http.StatusServiceUnavailable })
 	s.noteTime(hangRow{"disk is frozen", "/readyz", stallLimit}, hangTime{time.Since(changed), "not ready", s.rounds})
 }
 
 // readiness returns the status of an lbsync's /readyz, or 0 without a response.
-func (s *hangingSite) readiness(b keptBalancer) int {
+func (s *hangingSite) readiness(b *testsite.Balancer) int {
 	resp, err := (&http.Client{Transport: s.client.Transport, Timeout: labPatience}).Get("http://" + b.Status + "/readyz")
 	if err != nil {
 		return 0

@@ -18,7 +18,6 @@ import (
 
 	"rollcall/internal/test/testenv"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
 
@@ -84,23 +83,20 @@ func newHangingSite(t *testing.T, r *rand.Rand) *hangingSite {
 	s.balancerNet, s.hostNet = s.plug(11), s.plug(21)
 	serving := s.startHosts()
 
-	haproxy, err := s.site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "haproxy", Bind: s.balancerNet.addr + ":8080"})
-	must(t, err)
+	haproxy := s.site.joinBalancer(t, testsite.BalancerOptions{Name: "haproxy", Bind: s.balancerNet.addr + ":8080"})
 	haproxy.Status = s.balancerNet.addr + ":8081"
 	must(t, haproxy.Configure("listen: "+haproxy.Status), haproxy.Configure(endpointsSetting(s.endpoints(s.first))))
 	// After servers have changed, HAProxy's roundrobin can pass over one for hundreds of requests. With leastconn, idle ones take turns.
 	must(t, haproxy.Configure("services: {web: {balance: leastconn}}"))
 	s.filesDisk, s.stateDisk = testenv.NewDisk(t, haproxy.Path("etc/haproxy")), testenv.NewDisk(t, haproxy.Path("var/lib/rollcall"))
 	s.balancerNet.inside(func() { must(t, haproxy.Start(t.Context())) })
-	nginx := joinKeptBalancer(t, s.site, "nginx", "")
-	must(t, nginx.Configure(laneLimits), nginx.Configure(endpointsSetting(s.endpoints(s.first))), nginx.Start(t.Context()))
-	s.balancers = []keptBalancer{{haproxy}, nginx}
+	nginx := s.site.addBalancer(t, withNginx, laneLimits, endpointsSetting(s.endpoints(s.first)))
 
 	for _, h := range serving {
 		s.run(s.site.Client, "applied", h.Key, "--healthy", "--min=2", "--timeout=1m")
 	}
 	s.run(s.site.Client, "route", "set", laneName, "blue", "--wait=1m")
-	s.views = []*poolView{startPoolView(t, haproxy, s.balancerNet.addr), startPoolView(t, nginx.Balancer, "127.0.0.1")}
+	s.views = []*poolView{startPoolView(t, haproxy, s.balancerNet.addr), startPoolView(t, nginx, "127.0.0.1")}
 	s.awaitBystander()
 	return s
 }
@@ -115,7 +111,7 @@ func (s *hangingSite) startHosts() []*troubleHost {
 	}
 	listening := func(name, service string) *troubleHost { // It also listens while it is not registered.
 		h := join(name, service, s.subnet+".254")
-		lbtest.Serve(t, h.addr, h.ServeHTTP)
+		h.set(t, testsite.Healthy)
 		return h
 	}
 	s.bystander = join("bystander", "web", s.hostNet.addr)
@@ -135,7 +131,7 @@ func (s *hangingSite) startHosts() []*troubleHost {
 	}
 	route := &hostSwap{
 		in: listening("blue1", "blue"), out: listening("green1", "green"), serves: "route", letsGo: "route",
-		putIn:    func(h *troubleHost, via *client.Client) { s.run(via, "route", "set", laneName, h.options.service) },
+		putIn:    func(h *troubleHost, via *client.Client) { s.run(via, "route", "set", laneName, h.Service) },
 		takeAway: func(*troubleHost, *client.Client) {},
 	}
 	s.swaps = []*hostSwap{agents, leases, drains, route}
@@ -159,7 +155,7 @@ func (s *hangingSite) startAgent(h *troubleHost, via *client.Client) {
 }
 
 func (s *hangingSite) heartbeat(h *troubleHost, via *client.Client) {
-	_, err := via.Set(s.t.Context(), h.Key, h.addr, client.SetOptions{TTL: time.Hour})
+	_, err := via.Set(s.t.Context(), h.Key, h.Addr(), client.SetOptions{TTL: time.Hour})
 	noError(s.t, err)
 }
 
@@ -261,13 +257,13 @@ func (s *hangingSite) aim(k hangKind) {
 		return
 	}
 	s.note("the lbsyncs restart")
-	for _, b := range s.balancers {
+	for _, b := range s.site.balancers {
 		endService(s.t, b.Lbsync, syscall.SIGTERM)
 		must(s.t, b.Configure(endpointsSetting(s.endpoints(s.first))))
 	}
-	s.balancerNet.inside(func() { must(s.t, s.balancers[0].Lbsync.Start()) })
-	must(s.t, s.balancers[1].Lbsync.Start())
-	for _, b := range s.balancers {
+	s.balancerNet.inside(func() { must(s.t, s.site.balancers[0].Lbsync.Start()) })
+	must(s.t, s.site.balancers[1].Lbsync.Start())
+	for _, b := range s.site.balancers {
 		pollSlowly(s.t, hangPatience, b.Name+" is ready", func() bool { return s.readiness(b) == http.StatusOK })
 	}
 	s.run(s.site.Client, "applied", s.bystander.Key, "--healthy", "--min=2", "--timeout=1m")

@@ -4,20 +4,16 @@ package e2e
 
 import (
 	"fmt"
-	"net"
-	"net/http"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 )
 
 // A securedSite is a joined cluster with Pebble and one host.
 type securedSite struct {
-	*testsite.Site
+	*site
 	ca        *pebbleCA
 	balancers []securedBalancer
 }
@@ -30,8 +26,8 @@ type securedBalancer struct {
 func startSecuredSite(t *testing.T, ca *pebbleCA, o testsite.Options) *securedSite {
 	t.Helper()
 	o.Env = ca.env
-	s := &securedSite{Site: startSite(t, o), ca: ca}
-	nodetest.Set(t, s.Client, "/services/web/one", newStreamingHost(t).addr)
+	s := &securedSite{site: startSite(t, o), ca: ca}
+	s.list(t, startStreamingHost(t))
 	return s
 }
 
@@ -39,46 +35,12 @@ func startSecuredSite(t *testing.T, ca *pebbleCA, o testsite.Options) *securedSi
 func (s *securedSite) addBalancer(t *testing.T) securedBalancer {
 	t.Helper()
 	number := len(s.balancers) + 1
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: fmt.Sprint("lb", number), Bind: s.ca.balancerBind(number)})
-	must(t, err)
+	b := s.joinBalancer(t, testsite.BalancerOptions{Name: fmt.Sprint("lb", number), Bind: s.ca.balancerBind(number)})
 	must(t, b.Edit(b.Frontend, "hard-stop-after 12h", "hard-stop-after 1s"), b.Start(t.Context()))
 	added := securedBalancer{b, tlsVisitor{s.ca.balancerBind(number), s.ca.roots}}
 	s.balancers = append(s.balancers, added)
-	added.awaitReady(t)
+	must(t, b.AwaitReady(t.Context()))
 	return added
-}
-
-func (b securedBalancer) awaitReady(t *testing.T) {
-	t.Helper()
-	pollSlowly(t, time.Minute, b.Name+" is ready", func() bool {
-		resp, err := tlsVisitor{bind: b.Status}.get(t.Context(), "http://"+b.Status+"/readyz", nil)
-		if err != nil {
-			return false
-		}
-		defer resp.Body.Close()
-		return resp.StatusCode == http.StatusOK
-	})
-}
-
-// kill returns when HAProxy's worker is gone. It can outlive its master, and would be taken for the next HAProxy.
-func (b securedBalancer) kill(t *testing.T) {
-	t.Helper()
-	b.Lbsync.Kill()
-	b.Proxy.Kill()
-	pollSlowly(t, time.Minute, "the port of "+b.Name+" is closed", func() bool {
-		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", b.bind)
-		if err == nil {
-			conn.Close()
-		}
-		return err != nil
-	})
-}
-
-func (s *securedSite) run(t *testing.T, command string) string {
-	t.Helper()
-	out, err := s.Run(t.Context(), strings.Fields(command)...)
-	must(t, err)
-	return out
 }
 
 // wantServed fails unless a URL leads to HTTPS at every load balancer right now.

@@ -146,7 +146,7 @@ func TestHTTPSWithManyCertificates(t *testing.T) {
 	timed("lbsync restarts and is ready", func() {
 		b.Lbsync.Kill()
 		must(t, b.Lbsync.Start())
-		b.awaitReady(t)
+		must(t, b.AwaitReady(t.Context()))
 	})
 	timed("https set --wait", func() { s.upload(t, issueForMonth(ca, "site0.example.com"), "--wait 1m") })
 	stop()
@@ -155,7 +155,7 @@ func TestHTTPSWithManyCertificates(t *testing.T) {
 	}
 
 	s.Nodes[0].Kill()
-	b.kill(t)
+	must(t, b.Kill(t.Context()))
 	timed("HAProxy starts without the registry", func() { must(t, b.Start(t.Context())) })
 	must(t, b.Proxy.AwaitListening(t.Context(), s.ca.balancerIP(1)+":443"))
 	for _, url := range append(urls, "http://shop.example.com") {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/config"
 )
@@ -31,12 +30,11 @@ func (b securedBalancer) metrics(t *testing.T) string {
 func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	runsLight(t)
 	pebble := startPebbleCA(t, "127.0.0.1", time.Hour)
-	s := &securedSite{Site: startSite(t, testsite.Options{}), ca: pebble}
+	s := &securedSite{site: startSite(t, testsite.Options{}), ca: pebble}
 	ca := s.ownCA()
 	first := issueForMonth(ca, "shop.example.com")
 	s.upload(t, first, "")
-	joined, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Bind: pebble.balancerBind(1)})
-	must(t, err)
+	joined := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb", Bind: pebble.balancerBind(1)})
 	plainFrontend, err := os.ReadFile(joined.Frontend)
 	must(t, err)
 	b := securedBalancer{joined, tlsVisitor{pebble.balancerBind(1), pebble.roots}}
@@ -46,7 +44,7 @@ func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	series := fmt.Sprintf(`rollcall_https_certificate_expiry_timestamp_seconds{name="shop.example.com"} %g`, expiry)
 	pollSlowly(t, time.Minute, "it serves HTTPS without a host", func() bool { return strings.Contains(b.metrics(t), series) })
 
-	nodetest.Set(t, s.Client, "/services/web/one", newStreamingHost(t).addr)
+	s.list(t, startStreamingHost(t))
 	s.run(t, "applied /services/web/one")
 	s.upload(t, first, "--wait 1m")
 	stop := b.keepVisiting(t, "shop.example.com")
@@ -69,7 +67,7 @@ func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	}
 
 	stop()
-	b.kill(t)
+	must(t, b.Kill(t.Context()))
 	s.upload(t, issueForMonth(ca, "off.example.com"), "")
 	must(t, b.Write(b.Frontend, string(plainFrontend)), b.Start(t.Context()))
 	pollSlowly(t, time.Minute, "it is exempt", func() bool {

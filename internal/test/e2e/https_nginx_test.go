@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
@@ -28,9 +27,8 @@ func TestHTTPSWithNginx(t *testing.T) {
 		must(t, err)
 		return out
 	}
-	nodetest.Set(t, site.Client, "/services/web/one", newStreamingHost(t).addr)
-	b, err := site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Nginx: true, Bind: ca.balancerBind(1)})
-	must(t, err)
+	site.list(t, startStreamingHost(t))
+	b := site.joinBalancer(t, testsite.BalancerOptions{Name: "lb", Nginx: true, Bind: ca.balancerBind(1)})
 	must(t, os.Chmod(filepath.Dir(b.Path("")), 0o755), b.Start(t.Context())) // nginx's workers pass through it.
 	run("applied /services/web/one")
 	run("https enable ops@example.com --ca " + ca.url)

@@ -53,7 +53,7 @@ func TestHTTPSStatusIsSteady(t *testing.T) {
 	t.Log("lbsync restarts")
 	first.Lbsync.Kill()
 	must(t, first.Lbsync.Start())
-	first.awaitReady(t)
+	must(t, first.AwaitReady(t.Context()))
 	t.Log("HAProxy restarts")
 	first.Proxy.Kill()
 	must(t, first.Proxy.Start())

@@ -11,30 +11,23 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/test/testsite"
 )
 
 // streamGap is the time between two bytes of a download or a WebSocket.
 const streamGap = 100 * time.Millisecond
 
-// A streamingHost answers / with the visitor's scheme, /download without end, and /socket by an echo.
-type streamingHost struct {
-	addr  string
-	pages atomic.Int64
-}
-
-func newStreamingHost(t *testing.T) *streamingHost {
+// startStreamingHost starts the host "one". It answers / with the visitor's scheme, /download without end, and /socket by an echo.
+func startStreamingHost(t *testing.T) *host {
 	t.Helper()
-	h := &streamingHost{}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
-		h.pages.Add(1)
 		_, _ = io.WriteString(w, r.Header.Get("X-Forwarded-Proto"))
 	})
 	mux.HandleFunc("/download", func(w http.ResponseWriter, r *http.Request) {
@@ -54,12 +47,8 @@ func newStreamingHost(t *testing.T) *streamingHost {
 			"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n")
 		_, _ = io.Copy(conn, buffered)
 	})
-	server := httptest.NewServer(mux)
-	t.Cleanup(func() {
-		server.CloseClientConnections()
-		server.Close()
-	})
-	h.addr = server.Listener.Addr().String()
+	h := startHost(t, testsite.AppOptions{Name: "one"})
+	h.Handle(mux.ServeHTTP, nil)
 	return h
 }
 

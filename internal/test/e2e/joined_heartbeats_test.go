@@ -66,6 +66,6 @@ func sendJoinedHeartbeats(t *testing.T, nodeProgram, agentProgram string) {
 		t.Errorf("the audit log should have the registration once:\n%s", log)
 	}
 
-	administer(t, s, "machines revoke fe1")
+	s.run(t, "machines revoke fe1")
 	pollSlowly(t, time.Minute, "heartbeats and check-ins are refused", func() bool { return count(refused) > 0 && count(revoked) > 0 })
 }

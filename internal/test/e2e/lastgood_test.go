@@ -37,8 +37,7 @@ func TestRebootWithATypo(t *testing.T) {
 	for name, ip := range map[string]string{"a": "127.0.0.2", "b": "127.0.0.3"} {
 		registry(0, "", "set", "/services/web/"+name, lbtest.NewBackend(t, name, ip).Addr)
 	}
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb"})
-	must(t, err)
+	b := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb"})
 	must(t, b.Edit(testsite.LbsyncFile, "state_dir:", "# state_dir:"), b.Start(t.Context())) // as from "lbsync init"
 	registry(0, "", "applied", "/services/web/a", "--healthy")
 	members := registry(0, "lb.", "balancers")

@@ -39,7 +39,7 @@ func askPort(ctx context.Context, conf *tls.Config, method, url string) (status 
 var loopbackAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
 // awaitListed waits until the first node lists so many metrics ports of a role, and returns them.
-func awaitListed(t *testing.T, s *testsite.Site, role string, want int) (addresses []string) {
+func awaitListed(t *testing.T, s *site, role string, want int) (addresses []string) {
 	t.Helper()
 	pollSlowly(t, 20*time.Second, "the list of the role "+role, func() bool {
 		status, body := askPort(t.Context(), s.TLS, http.MethodGet, s.Nodes[0].URL+"/v1/sd/prometheus?role="+role)
@@ -62,8 +62,7 @@ func probeFollowsVisitors(t *testing.T, kind string) {
 	lbtest.Program(t, kind)
 	s := startSite(t, testsite.Options{})
 	node := s.Nodes[0]
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Nginx: kind == "nginx"})
-	must(t, err)
+	b := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb", Nginx: kind == "nginx"})
 	address, err := ports.FreeAddr(t.Context())
 	must(t, err, b.Write(testsite.MonitoringFile, "lbsync: "+address))
 	awaitProbe := func(when string, want int) {
@@ -82,8 +81,8 @@ func probeFollowsVisitors(t *testing.T, kind string) {
 	t.Cleanup(routed.Close)
 	host := joinWebHost(t, s, "fe1")
 	second := joinWebHost(t, s, "fe2")
-	administer(t, s, "set /services/api/a "+loopbackAddress.FindString(routed.URL))
-	administer(t, s, "route set localhost api --force")
+	s.run(t, "set /services/api/a "+loopbackAddress.FindString(routed.URL))
+	s.run(t, "route set localhost api --force")
 	node.Kill()
 	must(t, b.Start(t.Context()))
 	awaitProbe("a new one without the registry", http.StatusServiceUnavailable)
@@ -114,12 +113,12 @@ func probeFollowsVisitors(t *testing.T, kind string) {
 func TestMonitoringPorts(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{})
-	b := startBalancerOf(t, s)
+	b := s.addBalancer(t, withHAProxy)
 	host := joinWebHost(t, s, "fe1")
 	blocked := joinWebHost(t, s, "blocked")
 	must(t, blocked.Write(testsite.MonitoringFile, "agent: 127.0.0.1:"+b.Port), host.Agent.Start(), blocked.Agent.Start())
-	administer(t, s, "applied "+host.Key)
-	administer(t, s, "applied "+blocked.Key)
+	s.run(t, "applied "+host.Key)
+	s.run(t, "applied "+blocked.Key)
 
 	for _, role := range []string{"host", "balancer"} {
 		base := "http://" + awaitListed(t, s, role, 1)[0]
@@ -146,11 +145,11 @@ func TestMonitoringPorts(t *testing.T) {
 		}
 	}
 
-	administer(t, s, "machines revoke fe1")
+	s.run(t, "machines revoke fe1")
 	awaitListed(t, s, "host", 0)
 	_, err := b.Lbsync.End(syscall.SIGTERM)
 	must(t, err, b.Write(testsite.MonitoringFile, "lbsync: 127.0.0.1:"+b.Port), b.Lbsync.Start())
-	administer(t, s, "applied "+blocked.Key)
+	s.run(t, "applied "+blocked.Key)
 	awaitListed(t, s, "balancer", 0)
 }
 
@@ -180,8 +179,8 @@ func TestOnlyNewRolesOpenPorts(t *testing.T) {
 func TestProbePassesWhenAFileIsAdded(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{})
-	administer(t, s, "set /services/web/a "+lbtest.NewBackend(t, "a", "127.0.0.2").Addr)
-	b := startBalancerOf(t, s)
+	s.run(t, "set /services/web/a "+lbtest.NewBackend(t, "a", "127.0.0.2").Addr)
+	b := s.addBalancer(t, withHAProxy)
 	probe := "http://" + awaitListed(t, s, "balancer", 1)[0] + "/readyz"
 	passes := func() bool {
 		status, _ := askPort(t.Context(), nil, http.MethodGet, probe)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"rollcall/internal/test/testsite"
 )
 
 const (
@@ -24,8 +26,8 @@ func (s *comparedSite) play(t *testing.T, plan []situation) {
 	for _, next := range plan {
 		got := s.live(t, next)
 		right := s.rightAnswers()
-		t.Logf("wrong answers of %d: static %d, HAProxy's checks %d, agents' checks %d", len(got[s.static]),
-			len(got[s.static].wrong(0, right...)), len(got[s.byHAProxy].wrong(0, right...)), len(got[s.byAgents].wrong(0, right...)))
+		t.Logf("wrong answers of %d: static %d, HAProxy's checks %d, agents' checks %d", len(got[s.static.port]),
+			len(got[s.static.port].Wrong(0, right...)), len(got[s.byHAProxy.port].Wrong(0, right...)), len(got[s.byAgents.port].Wrong(0, right...)))
 		if err := s.judge(s.byHAProxy, got, haproxyDetection); err != nil {
 			t.Errorf("WORSE with HAProxy's checks: %v", err)
 		}
@@ -36,10 +38,10 @@ func (s *comparedSite) play(t *testing.T, plan []situation) {
 }
 
 // pages returns those of the hosts in a condition that the route leads to, with or without the reserves.
-func (s *comparedSite) pages(in situation, c hostCondition, withReserves bool) (names []string) {
+func (s *comparedSite) pages(in situation, c testsite.Condition, withReserves bool) (names []string) {
 	for i, h := range s.hosts {
 		if in.hosts[i] == c && in.route.leadsTo(s.layout.service(i)) && (withReserves || !s.layout.isReserve(i)) {
-			names = append(names, h.name)
+			names = append(names, h.Name)
 		}
 	}
 	return names
@@ -48,27 +50,27 @@ func (s *comparedSite) pages(in situation, c hostCondition, withReserves bool) (
 // rightAnswers returns the pages that a client may get now.
 func (s *comparedSite) rightAnswers() []string {
 	for _, withReserves := range []bool{false, true} {
-		if names := s.pages(s.current, hostHealthy, withReserves); len(names) > 0 {
+		if names := s.pages(s.current, testsite.Healthy, withReserves); len(names) > 0 {
 			return names
 		}
 	}
-	overloaded := s.pages(s.current, hostOverloaded, true)
+	overloaded := s.pages(s.current, testsite.Overloaded, true)
 	if s.layout.rule != "" {
 		return append(overloaded, sorryPage)
 	}
-	return append(overloaded, s.pages(s.current, hostFailsCheck, true)...)
+	return append(overloaded, s.pages(s.current, testsite.FailsCheck, true)...)
 }
 
 // judge compares the answers of one of Rollcall's sides with those of the static side.
-func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detectionTimes) error {
-	rollcall, static := answers[one], answers[s.static]
+func (s *comparedSite) judge(one *side, answers map[string]testsite.Visits, d detectionTimes) error {
+	rollcall, static := answers[one.port], answers[s.static.port]
 	right := s.rightAnswers()
 	accepted := slices.Concat(right, s.takenForOverload(one))
 	settled := s.current.settledAfter(d)
 	if one == s.byHAProxy && s.keepsLargerShare(one) != "" {
 		settled += lbsyncProbeTime // Until then, a host that hangs keeps the share for its broken siblings too.
 	}
-	if got, want := rollcall.wrong(settled, accepted...), static.wrong(settled, right...); len(got) > len(want) {
+	if got, want := rollcall.Wrong(settled, accepted...), static.Wrong(settled, right...); len(got) > len(want) {
 		return fmt.Errorf("wrong answers after %v: %v, static %v", settled, got, want)
 	}
 	delay := checkInterval
@@ -79,7 +81,7 @@ func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detecti
 		delay += overloadRecovery
 	}
 	allowed := settled - s.current.settledAfter(haproxyDetection) + delay + schedulingSlack
-	if got, want, tolerance := rollcall.wrong(0, accepted...), static.wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
+	if got, want, tolerance := rollcall.Wrong(0, accepted...), static.Wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
 		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
 	}
 	if s.current.isOverload() {
@@ -90,24 +92,24 @@ func (s *comparedSite) judge(one *side, answers map[*side]sideAnswers, d detecti
 
 // failsOverLate reports whether lbsync has died while failing open, a host has started to hang, and only backups have recovered.
 func (s *comparedSite) failsOverLate() bool {
-	wasFailingOpen := !s.previous.lbsyncDead && s.layout.rule == "" && len(s.pages(s.previous, hostHealthy, true)) == 0
-	startedHanging := slices.ContainsFunc(s.pages(s.current, hostHanging, false), func(name string) bool {
-		return !slices.Contains(s.pages(s.previous, hostHanging, false), name)
+	wasFailingOpen := !s.previous.lbsyncDead && s.layout.rule == "" && len(s.pages(s.previous, testsite.Healthy, true)) == 0
+	startedHanging := slices.ContainsFunc(s.pages(s.current, testsite.Hanging, false), func(name string) bool {
+		return !slices.Contains(s.pages(s.previous, testsite.Hanging, false), name)
 	})
-	needsBackup := len(s.pages(s.current, hostHealthy, false)) == 0 && len(s.pages(s.current, hostHealthy, true)) > 0
+	needsBackup := len(s.pages(s.current, testsite.Healthy, false)) == 0 && len(s.pages(s.current, testsite.Healthy, true)) > 0
 	return s.current.lbsyncDead && wasFailingOpen && startedHanging && needsBackup
 }
 
 // judgeShares demands that each visitor gets the service that the static side gives it.
-func (s *comparedSite) judgeShares(one *side, rollcall, static sideAnswers, settled time.Duration) error {
+func (s *comparedSite) judgeShares(one *side, rollcall, static testsite.Visits, settled time.Duration) error {
 	services := map[string]string{}
 	for i, h := range s.hosts {
-		services[h.name] = s.layout.service(i)
+		services[h.Name] = s.layout.service(i)
 	}
 	mayGain := []string{s.keepsAllShares(), s.keepsLargerShare(one)}
-	var moved sideAnswers
+	var moved testsite.Visits
 	for i, a := range rollcall {
-		if got, want := services[a.text], services[static[i].text]; a.at >= settled && got != "" && want != "" && got != want && !slices.Contains(mayGain, got) {
+		if got, want := services[a.Result], services[static[i].Result]; a.At >= settled && got != "" && want != "" && got != want && !slices.Contains(mayGain, got) {
 			moved = append(moved, a)
 		}
 	}
@@ -134,13 +136,13 @@ func (s *comparedSite) keepsAllShares() string {
 }
 
 // rankInSplit orders hosts as "Routes with two services" does there. The service with the best host gets all visitors.
-func rankInSplit(c hostCondition, hasLargerShare bool) int {
+func rankInSplit(c testsite.Condition, hasLargerShare bool) int {
 	switch {
-	case c == hostHealthy:
+	case c == testsite.Healthy:
 		return 3
-	case c == hostHanging && hasLargerShare: // It looks overloaded.
+	case c == testsite.Hanging && hasLargerShare: // It looks overloaded.
 		return 2
-	case c != hostDead: // It fails open.
+	case c != testsite.Dead: // It fails open.
 		return 1
 	}
 	return 0
@@ -148,21 +150,21 @@ func rankInSplit(c hostCondition, hasLargerShare bool) int {
 
 // followsCalm reports whether all hosts were healthy in the previous situation, and lbsync has run since.
 func (s *comparedSite) followsCalm() bool {
-	return s.previous.hosts == allHostsAre(hostHealthy) && !s.previous.lbsyncDead && s.current.restart.signal == 0
+	return s.previous.hosts == allHostsAre(testsite.Healthy) && !s.previous.lbsyncDead && s.current.restart.signal == 0
 }
 
 // judgeFailingOpen demands more than the static side does when all checks fail and the pages work. That needs a running lbsync.
-func (s *comparedSite) judgeFailingOpen(rollcall sideAnswers, settled time.Duration) error {
-	if s.current.hosts != allHostsAre(hostFailsCheck) || s.current.lbsyncDead || s.layout.rule != "" {
+func (s *comparedSite) judgeFailingOpen(rollcall testsite.Visits, settled time.Duration) error {
+	if s.current.hosts != allHostsAre(testsite.FailsCheck) || s.current.lbsyncDead || s.layout.rule != "" {
 		return nil
 	}
-	if settled > rollcall[len(rollcall)-1].at {
+	if settled > rollcall[len(rollcall)-1].At {
 		return fmt.Errorf("lbsync restarted so slowly that no request after %v is left to judge", settled)
 	}
-	lost := rollcall.wrong(settled, s.rightAnswers()...)
+	lost := rollcall.Wrong(settled, s.rightAnswers()...)
 	if len(lost) == 0 && s.followsCalm() {
 		// No page has failed at any time. The first visitors may get the previous route.
-		lost = rollcall.wrong(0, slices.Concat(s.rightAnswers(), s.pages(s.previous, hostHealthy, true))...)
+		lost = rollcall.Wrong(0, slices.Concat(s.rightAnswers(), s.pages(s.previous, testsite.Healthy, true))...)
 	}
 	if len(lost) > 0 {
 		return fmt.Errorf("all checks fail and the pages work, but requests failed: %v", lost)

@@ -26,15 +26,15 @@ func TestNeverWorseRedis(t *testing.T) {
 	runsIdle(t)
 	first := startRedis(t, lbtest.FreePort(t), nil)
 	second, third, added := startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first), startRedis(t, lbtest.FreePort(t), first)
-	rollcall := newRollcallSide(t, testsite.Options{})
-	registry := func(args ...string) { rollcall.registry(t, args...) }
+	s := startSite(t, testsite.Options{})
+	registry := func(args ...string) { noError(t, s.registry(t, args...)) }
 	for _, r := range []*redisServer{first, second, third} {
 		registry("set", r.key, r.addr)
 	}
 	static := startStaticSide(t, "tcp", "redis", staticBackend("redis", redisRoleCheck, []string{first.addr, second.addr, third.addr, added.addr}))
-	publishRedis(t, rollcall, first.key)
-	for _, s := range []*side{static, rollcall} {
-		lbtest.Eventually(t, time.Minute, "a write succeeds at port "+s.port, func() bool { return writeToRedis(s.port, 0) == redisOK })
+	rollcall := publishRedis(t, s, first.key)
+	for _, port := range []string{static, rollcall} {
+		lbtest.Eventually(t, time.Minute, "a write succeeds at port "+port, func() bool { return writeToRedis(port, 0).Result == redisOK })
 	}
 
 	settled := haproxyDetection.hanging + checkInterval // At a replica, the check waits for its string until it times out.
@@ -57,17 +57,17 @@ func TestNeverWorseRedis(t *testing.T) {
 		if step.before != nil {
 			step.before()
 		}
-		load := make(chan map[*side]sideAnswers, 1)
+		load := make(chan map[string]testsite.Visits, 1)
 		go func() {
-			load <- askSides(step.tolerance+haproxyDetection.answering, writeGap, writeToRedis, static, rollcall)
+			load <- testsite.Visitors{Gap: writeGap, Send: writeToRedis}.For(step.tolerance+haproxyDetection.answering, static, rollcall)
 		}()
 		if step.during != nil {
 			step.during()
 		}
 		got := <-load
-		ours, theirs := got[rollcall].wrong(step.tolerance, step.want), got[static].wrong(step.tolerance, step.want)
+		ours, theirs := got[rollcall].Wrong(step.tolerance, step.want), got[static].Wrong(step.tolerance, step.want)
 		t.Logf("%s: wrong answers after %v: %v, static %v", step.name, step.tolerance, ours, theirs)
-		if refused := got[rollcall].wrong(0, redisOK, redisNoAnswer); len(refused) > 0 && !step.staleRole {
+		if refused := got[rollcall].Wrong(0, redisOK, redisNoAnswer); len(refused) > 0 && !step.staleRole {
 			t.Errorf("WORSE: %s: writes reached replicas: %v", step.name, refused)
 		} else if len(ours) > len(theirs) {
 			t.Errorf("WORSE: %s: more wrong answers than the static side", step.name)
@@ -76,15 +76,16 @@ func TestNeverWorseRedis(t *testing.T) {
 }
 
 // publishRedis starts the load balancer, and gives it a TCP frontend as an operator would: when lbsync has written the backend.
-func publishRedis(t *testing.T, s *side, master string) {
+func publishRedis(t *testing.T, s *site, master string) (port string) {
 	t.Helper()
-	b := s.balancer
+	b := s.joinBalancer(t, withHAProxy)
 	const settings = "{services: {redis: {prefix: /services/redis, mode: tcp, extra: {haproxy: %q}}}, haproxy: [{services: [web, redis, others]}]}"
 	must(t, b.Configure(fmt.Sprintf(settings, redisRoleCheck)), b.Start(t.Context()))
-	s.registry(t, "applied", master, "--healthy")
-	s.port = lbtest.FreePort(t)
-	must(t, b.Edit(b.Frontend, "\nfrontend ", "\nfrontend writes\n mode tcp\n bind 127.0.0.1:"+s.port+"\n default_backend redis\n\nfrontend "))
+	s.mustRun(t, "applied", master, "--healthy")
+	port = lbtest.FreePort(t)
+	must(t, b.Edit(b.Frontend, "\nfrontend ", "\nfrontend writes\n mode tcp\n bind 127.0.0.1:"+port+"\n default_backend redis\n\nfrontend "))
 	must(t, b.Proxy.Signal(syscall.SIGUSR2))
+	return port
 }
 
 type redisServer struct {
@@ -117,7 +118,9 @@ func (r *redisServer) promote(t *testing.T, replicas ...*redisServer) {
 	}
 }
 
-func writeToRedis(port string, _ int) string { return askRedis(port, "SET k v") }
+func writeToRedis(port string, _ int) testsite.Visit {
+	return testsite.Visit{Result: askRedis(port, "SET k v")}
+}
 
 // askRedis sends a command on a new connection, and returns the first word of the answer.
 func askRedis(port, command string) (word string) {

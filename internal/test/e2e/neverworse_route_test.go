@@ -67,10 +67,12 @@ use_backend web-next if splits { nbsrv(web) eq 0 }
 use_backend web-next if splits { nbsrv(web-next) gt 0 } { req.hdr_val(default-share),sub(txn.client) le 0 }
 `
 
-func (r splitRoute) tellStaticSide(h http.Header) {
-	if r.toDefault && r.toNext {
-		h.Set("Default-Share", strconv.Itoa(100-r.nextShare))
-	} else if r.toNext {
-		h.Set("Only-Next", "true")
+func (r splitRoute) forStaticSide() http.Header {
+	switch {
+	case r.toDefault && r.toNext:
+		return http.Header{"Default-Share": {strconv.Itoa(100 - r.nextShare)}}
+	case r.toNext:
+		return http.Header{"Only-Next": {"true"}}
 	}
+	return nil
 }

@@ -3,7 +3,9 @@ package e2e
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -13,10 +15,36 @@ import (
 	"rollcall/internal/test/testsite"
 )
 
+// A side is one of several HAProxys in front of the same hosts.
+type side struct {
+	port string
+	// The static sides have none of these.
+	site       *site
+	balancer   *testsite.Balancer
+	lbsyncBack time.Duration // when in the current situation lbsync ran again after a restart
+}
+
+// newRollcallSide starts a site with an HAProxy, which it does not start.
+func newRollcallSide(t *testing.T, o testsite.Options) *side {
+	t.Helper()
+	s := startSite(t, o)
+	b := s.joinBalancer(t, withHAProxy)
+	return &side{port: b.Port, site: s, balancer: b}
+}
+
+// awaitPools waits until lbsync's file has a text.
+func (s *side) awaitPools(t *testing.T, text string) {
+	t.Helper()
+	pollSlowly(t, time.Minute, s.balancer.Pools+" has "+text, func() bool {
+		pools, err := os.ReadFile(s.balancer.Pools)
+		return err == nil && strings.Contains(string(pools), text)
+	})
+}
+
 // A comparedSite is the same hosts behind four sides.
 type comparedSite struct {
 	layout                      poolLayout
-	hosts                       []*sharedHost
+	hosts                       []*host
 	static, byHAProxy, byAgents *side
 	staticTCP                   *side // has a TCP check, and is only asked during an overload
 	previous, current           situation
@@ -25,7 +53,7 @@ type comparedSite struct {
 
 func newComparedSite(t *testing.T, layout poolLayout) *comparedSite {
 	t.Helper()
-	s := &comparedSite{layout: layout, current: situation{hosts: allHostsAre(hostHealthy)}}
+	s := &comparedSite{layout: layout, current: situation{hosts: allHostsAre(testsite.Healthy)}}
 	// Each side has its own registry: in a shared one, two services would claim the same addresses.
 	options := testsite.Options{ByHand: layout.byHand, Services: []string{defaultService, nextService}}
 	s.byHAProxy, s.byAgents = newRollcallSide(t, options), newRollcallSide(t, options)
@@ -34,8 +62,8 @@ func newComparedSite(t *testing.T, layout poolLayout) *comparedSite {
 		servers[layout.service(i)] = append(servers[layout.service(i)], s.addHost(t, i))
 	}
 	startStatic := func(check string) *side {
-		return startStaticSide(t, "http", defaultService, layout.rule+"\n"+staticSplit+
-			staticBackend(defaultService, check, servers[defaultService])+staticBackend(nextService, check, servers[nextService]))
+		return &side{port: startStaticSide(t, "http", defaultService, layout.rule+"\n"+staticSplit+
+			staticBackend(defaultService, check, servers[defaultService])+staticBackend(nextService, check, servers[nextService]))}
 	}
 	s.static = startStatic("option httpchk GET /healthz")
 	s.staticTCP = startStatic("")
@@ -55,17 +83,15 @@ func (s *comparedSite) rollcallSides() []*side { return []*side{s.byHAProxy, s.b
 // addHost starts a host, registers it on both sides, and returns its server on the static one.
 func (s *comparedSite) addHost(t *testing.T, number int) (server string) {
 	t.Helper()
-	h, service := newSharedHost(t, number), s.layout.service(number)
+	h := startNumbered(t, number, s.layout.service(number))
 	s.hosts = append(s.hosts, h)
-	server, fields := h.addr, s.layout.preferred
+	server, fields := h.Addr(), s.layout.preferred
 	if s.layout.isReserve(number) {
-		server, fields = h.addr+" backup", s.layout.reserve
+		server, fields = h.Addr()+" backup", s.layout.reserve
 	}
-	value := fmt.Sprintf(`{"addr":%q%s}`, h.addr, fields)
-	machine, err := s.byAgents.site.JoinHost(t.Context(), testsite.HostOptions{Name: h.name, Service: service, Address: h.addr, Check: "/healthz"})
-	must(t, err)
-	must(t, machine.Configure(fmt.Sprintf("value: %q", value)), machine.Agent.Start())
-	nodetest.Set(t, s.byHAProxy.site.Client, machine.Key, value)
+	value := fmt.Sprintf(`{"addr":%q%s}`, h.Addr(), fields)
+	s.byAgents.site.add(t, h, fmt.Sprintf("value: %q", value))
+	nodetest.Set(t, s.byHAProxy.site.Client, h.Key, value)
 	return server
 }
 
@@ -76,21 +102,21 @@ func (s *comparedSite) awaitHosts(t *testing.T) {
 		pollSlowly(t, time.Minute, "the preferred hosts answer at port "+one.port, func() bool {
 			var got []string
 			for visitor := range 10 {
-				got = append(got, askForPage(one.port, visitor, splitRoute{}))
+				got = append(got, askAsVisitor(one.port, visitor).Result)
 			}
 			return slices.Equal(slices.Compact(slices.Sorted(slices.Values(got))), right)
 		})
 	}
 	for _, one := range s.rollcallSides() {
 		for _, h := range s.hosts {
-			one.awaitPools(t, h.addr) // Clients do not see the reserves and the next service.
+			one.awaitPools(t, h.Addr()) // Clients do not see the reserves and the next service.
 		}
 	}
 	time.Sleep(checkInterval) // Until its first check, HAProxy takes a server out after a single failure.
 }
 
 // live brings a situation about, and returns the answers of each side during it.
-func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers {
+func (s *comparedSite) live(t *testing.T, next situation) map[string]testsite.Visits {
 	t.Helper()
 	t.Logf("%s %+v", time.Now().Format(time.StampMilli), next)
 	s.previous, s.current = s.current, next
@@ -104,7 +130,7 @@ func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers 
 			must(t, one.balancer.Lbsync.Start())
 		}
 		if next.route != s.previous.route {
-			one.registry(t, next.route.command()...)
+			noError(t, one.site.registry(t, next.route.command()...))
 		}
 	}
 	for i, h := range s.hosts {
@@ -115,12 +141,19 @@ func (s *comparedSite) live(t *testing.T, next situation) map[*side]sideAnswers 
 	for _, one := range s.rollcallSides() {
 		restarts.Go(func() { one.lbsyncBack = next.restart.do(t, one.balancer) })
 	}
+	ports := []string{s.static.port, s.byHAProxy.port, s.byAgents.port}
 	if next.isOverload() {
-		ask := func(port string, visitor int) string { return waitForPage(port, visitor, next.route) }
-		return askSides(next.length(), pageGap, ask, s.static, s.staticTCP, s.byHAProxy, s.byAgents)
+		ports = append(ports, s.staticTCP.port)
 	}
-	ask := func(port string, visitor int) string { return askForPage(port, visitor, next.route) }
-	return askSides(next.length(), pageGap, ask, s.static, s.byHAProxy, s.byAgents)
+	send := func(port string, number int) testsite.Visit {
+		v := numberedVisitor(number)
+		v.Header = next.route.forStaticSide()
+		if next.isOverload() {
+			v.Timeout = time.Minute
+		}
+		return v.Visit(t.Context(), port)
+	}
+	return testsite.Visitors{Gap: pageGap, Send: send}.For(next.length(), ports...)
 }
 
 // An lbsyncRestart ends lbsync with a signal some time into a situation, and starts it again immediately. The zero value means no restart.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/test/testenv"
+	"rollcall/internal/test/testsite"
 )
 
 var (
@@ -19,7 +20,6 @@ var (
 
 const (
 	sharedHosts = 4
-	pageGap     = 100 * time.Millisecond // between two requests to a side
 	sorryPage   = "sorry"
 )
 
@@ -51,9 +51,11 @@ var poolLayouts = []poolLayout{
 	{name: "routes", routed: true},
 }
 
-type hostConditions [sharedHosts]hostCondition
+var hostFaults = []testsite.Condition{testsite.FailsCheck, testsite.Broken, testsite.Standby, testsite.Hanging, testsite.Dead}
 
-func allHostsAre(c hostCondition) hostConditions { return hostConditions{c, c, c, c} }
+type hostConditions [sharedHosts]testsite.Condition
+
+func allHostsAre(c testsite.Condition) hostConditions { return hostConditions{c, c, c, c} }
 
 type situation struct {
 	hosts      hostConditions
@@ -62,11 +64,11 @@ type situation struct {
 	restart    lbsyncRestart
 }
 
-func (s situation) isOverload() bool { return s.hosts == allHostsAre(hostOverloaded) }
+func (s situation) isOverload() bool { return s.hosts == allHostsAre(testsite.Overloaded) }
 
 // settledAfter returns from when on checks must be obeyed: one check interval after they have noticed the situation.
 func (s situation) settledAfter(d detectionTimes) time.Duration {
-	if slices.Contains(s.hosts[:], hostHanging) || s.isOverload() {
+	if slices.Contains(s.hosts[:], testsite.Hanging) || s.isOverload() {
 		return d.hanging + checkInterval
 	}
 	return d.answering + checkInterval
@@ -90,20 +92,20 @@ func TestNeverWorse(t *testing.T) {
 		sites.Go(func() { t.Run(name, func(t *testing.T) { newComparedSite(t, layout).play(t, plan) }) })
 	}
 	run("fixed", poolLayout{}, []situation{
-		{hosts: allHostsAre(hostFailsCheck)},
-		{hosts: hostConditions{hostHealthy, hostHealthy, hostBroken, hostBroken}, lbsyncDead: true},
-		{hosts: hostConditions{hostStandby, hostHealthy, hostStandby, hostStandby}},
-		{hosts: hostConditions{hostStandby, hostStandby, hostHealthy, hostStandby}},
+		{hosts: allHostsAre(testsite.FailsCheck)},
+		{hosts: hostConditions{testsite.Healthy, testsite.Healthy, testsite.Broken, testsite.Broken}, lbsyncDead: true},
+		{hosts: hostConditions{testsite.Standby, testsite.Healthy, testsite.Standby, testsite.Standby}},
+		{hosts: hostConditions{testsite.Standby, testsite.Standby, testsite.Healthy, testsite.Standby}},
 	})
 	run("fixed routes", poolLayout{routed: true}, []situation{
-		{route: split(50), hosts: allHostsAre(hostFailsCheck)},
-		{route: split(50), hosts: hostConditions{hostHealthy, hostHealthy, hostFailsCheck, hostFailsCheck}},
-		{route: split(50), hosts: allHostsAre(hostHealthy), restart: lbsyncRestart{signal: syscall.SIGTERM}},
-		{route: split(50), hosts: hostConditions{hostBroken, hostDead, hostHealthy, hostHealthy}, lbsyncDead: true},
+		{route: split(50), hosts: allHostsAre(testsite.FailsCheck)},
+		{route: split(50), hosts: hostConditions{testsite.Healthy, testsite.Healthy, testsite.FailsCheck, testsite.FailsCheck}},
+		{route: split(50), hosts: allHostsAre(testsite.Healthy), restart: lbsyncRestart{signal: syscall.SIGTERM}},
+		{route: split(50), hosts: hostConditions{testsite.Broken, testsite.Dead, testsite.Healthy, testsite.Healthy}, lbsyncDead: true},
 	})
 	run("fixed overload", poolLayout{routed: true}, []situation{
-		{route: split(0), hosts: allHostsAre(hostOverloaded)},
-		{route: split(0), hosts: allHostsAre(hostHealthy)},
+		{route: split(0), hosts: allHostsAre(testsite.Overloaded)},
+		{route: split(0), hosts: allHostsAre(testsite.Healthy)},
 	})
 	sites.Go(func() { t.Run("rush", testRush) })
 	byHand := poolLayouts[seed%uint64(len(poolLayouts)-1)] // It has no routes.
@@ -140,8 +142,8 @@ func randomSituations(r *rand.Rand, layout poolLayout, length time.Duration) (pl
 			signals := []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL}
 			next.restart = lbsyncRestart{signals[r.IntN(len(signals))], time.Duration(r.Int64N(int64(haproxyDetection.answering)))}
 		}
-		if previous.hosts == allHostsAre(hostHealthy) && r.IntN(2) == 0 {
-			next.hosts = allHostsAre([]hostCondition{hostFailsCheck, hostOverloaded}[r.IntN(2)])
+		if previous.hosts == allHostsAre(testsite.Healthy) && r.IntN(2) == 0 {
+			next.hosts = allHostsAre([]testsite.Condition{testsite.FailsCheck, testsite.Overloaded}[r.IntN(2)])
 		}
 		plan, previous = append(plan, next), next
 	}
@@ -150,12 +152,12 @@ func randomSituations(r *rand.Rand, layout poolLayout, length time.Duration) (pl
 
 // randomConditions can return any combination, and favors those that a shared cause produces.
 func randomConditions(r *rand.Rand, layout poolLayout) hostConditions {
-	fault := func() hostCondition { return hostFaults[r.IntN(len(hostFaults))] }
-	hosts := allHostsAre(hostHealthy)
+	fault := func() testsite.Condition { return hostFaults[r.IntN(len(hostFaults))] }
+	hosts := allHostsAre(testsite.Healthy)
 	switch r.IntN(9) {
 	case 0, 1: // One has the active role.
-		hosts = allHostsAre(hostStandby)
-		hosts[r.IntN(sharedHosts)] = hostHealthy
+		hosts = allHostsAre(testsite.Standby)
+		hosts[r.IntN(sharedHosts)] = testsite.Healthy
 	case 2, 3: // All but the reserves have the same fault, in one service or in all.
 		c, spared := fault(), []string{"", defaultService, nextService}[r.IntN(3)]
 		for i := range hosts {
@@ -168,7 +170,7 @@ func randomConditions(r *rand.Rand, layout poolLayout) hostConditions {
 			hosts[i] = fault()
 		}
 	case 7:
-		hosts = allHostsAre(hostOverloaded)
+		hosts = allHostsAre(testsite.Overloaded)
 	}
 	return hosts
 }

@@ -12,10 +12,10 @@ import (
 
 // queueingHosts returns hosts for 80 requests a second of a clock. A request that waits too long gets 503, but stays in the queue, as it does
 // behind a proxy with a timeout. So a retry costs as much as any request.
-func queueingHosts(t *testing.T, clock *atomic.Int64) faultyHosts {
+func queueingHosts(t *testing.T, clock *atomic.Int64) hostGroup {
 	t.Helper()
 	const work, timeout, queue = 50 * time.Millisecond, 500 * time.Millisecond, time.Second
-	hosts := newFaultyHosts(t)
+	hosts := startHostGroup(t)
 	for _, h := range hosts {
 		var mu sync.Mutex // guards idleAt
 		var idleAt time.Duration
@@ -34,7 +34,7 @@ func queueingHosts(t *testing.T, clock *atomic.Int64) faultyHosts {
 				works(w, r)
 			}
 		}
-		faultyHosts{h}.set(serve, serve)
+		h.Handle(serve, serve)
 	}
 	return hosts
 }
@@ -45,19 +45,19 @@ func testOverloadEnds(t *testing.T) {
 	t.Parallel()
 	const gap, peakStart, peakEnd, length = time.Second / 48, 2 * time.Second, 6 * time.Second, 21 * time.Second
 	var clock atomic.Int64
-	static := func(check string) *side {
+	static := func(check string) string {
 		var servers []string
 		for _, h := range queueingHosts(t, &clock) {
-			servers = append(servers, h.addr)
+			servers = append(servers, h.Addr())
 		}
 		return startStaticSide(t, "http", defaultService, staticBackend(defaultService, check, servers))
 	}
 	byTCP, byHTTP := static(""), static("option httpchk GET /healthz")
-	rollcall := queueingHosts(t, &clock).join(t, newRollcallSide(t, testsite.Options{}))
+	rollcall := queueingHosts(t, &clock).serve(t)
 	var crowd sync.WaitGroup
 	defer crowd.Wait()
-	got := askSides(length, gap, func(port string, number int) string {
-		if port == rollcall.port {
+	send := func(port string, number int) testsite.Visit {
+		if port == rollcall {
 			clock.Add(int64(gap))
 		}
 		if at := time.Duration(number) * gap; peakStart <= at && at < peakEnd {
@@ -66,13 +66,14 @@ func testOverloadEnds(t *testing.T) {
 			}
 		}
 		return sendRequest(port, http.MethodGet)
-	}, byTCP, byHTTP, rollcall)
-	recovery := func(name string, s *side) time.Duration {
-		lost := got[s].wrong(0, goodPage)
+	}
+	got := testsite.Visitors{Gap: gap, Send: send}.For(length, byTCP, byHTTP, rollcall)
+	recovery := func(name, port string) time.Duration {
+		lost := got[port].Wrong(0, goodPage)
 		if len(lost) == 0 {
 			t.Fatalf("%s: the peak has overloaded no host", name)
 		}
-		took := lost[len(lost)-1].at - peakEnd
+		took := lost[len(lost)-1].At - peakEnd
 		t.Logf("%s: %d lost, the last %.1f s after the peak", name, len(lost), took.Seconds())
 		return took
 	}

@@ -18,8 +18,8 @@ import (
 // exitForeign is the exit code for a file that lbsync did not write.
 const exitForeign = 6
 
-// lbsyncOnce runs "registry lbsync --once" on the site's file.
-func (s *site) lbsyncOnce(t *testing.T, flags ...string) (code int, output string) {
+// lbsyncOnce runs "registry lbsync --once" on their file.
+func (s *ownBalancers) lbsyncOnce(t *testing.T, flags ...string) (code int, output string) {
 	t.Helper()
 	args := append([]string{"lbsync", "--once", "--config", filepath.Join(s.dir, "lbsync.yaml")}, flags...)
 	cmd := exec.CommandContext(t.Context(), "registry", args...)
@@ -43,7 +43,7 @@ func readFile(t *testing.T, path string) string {
 // that neither balancer loads.
 func TestOperatorsFilesAreRefused(t *testing.T) {
 	runsLight(t)
-	s := newSite(t)
+	s := startOwnBalancers(t)
 	haproxy, nginx := filepath.Join(s.dir, "haproxy.cfg"), filepath.Join(s.dir, "conf.d", "frontends.conf")
 	before := map[string]string{haproxy: readFile(t, haproxy), nginx: readFile(t, nginx)}
 	s.register(t, "fe1", "127.0.0.2", time.Minute)
@@ -103,7 +103,7 @@ func TestOwnFileBesideTheOperators(t *testing.T) {
 	runsLight(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
 	pools, mine := lbtest.FreePort(t), lbtest.FreePort(t)
-	s := &site{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t), balancer: map[string]string{"haproxy": pools}}
+	s := &ownBalancers{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t), balancer: map[string]string{"haproxy": pools}}
 	s.write(t, "mine.cfg", "global\n    stats socket DIR/admin.sock mode 660 level admin\n"+
 		lbtest.HAProxyConf(mine))
 	s.write(t, "pools.cfg", "")

@@ -26,9 +26,7 @@ func TestPendingServiceHoldsUpNoOther(t *testing.T) {
 	for name, ip := range map[string]string{"a": "127.0.0.2", "b": "127.0.0.3"} {
 		registry(0, "set", "/services/web/"+name, lbtest.NewBackend(t, name, ip).Addr)
 	}
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb"})
-	must(t, err)
-	must(t, b.Start(t.Context()))
+	b := s.addBalancer(t, testsite.BalancerOptions{Name: "lb"})
 	registry(0, "applied", "/services/web/a", "--healthy")
 	registry(0, "drain", "web/b", "--wait=20s")
 

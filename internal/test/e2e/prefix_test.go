@@ -18,16 +18,16 @@ func TestMistypedPrefix(t *testing.T) {
 	for mistyped, name := range []string{"haproxy by reload", "nginx by restart"} {
 		t.Run(name, func(t *testing.T) {
 			runsLight(t)
-			s := newJoinedSite(t)
+			s := startSite(t, twoServices)
 			drained := s.addHost(t, defaultService, "")
 			other := s.addHost(t, defaultService, "")
 			unrelated := s.addHost(t, nextService, "")
-			s.addBalancer(t, withHAProxy, "")
-			s.addBalancer(t, withNginx, "")
+			s.addBalancer(t, withHAProxy)
+			s.addBalancer(t, withNginx)
 			s.awaitPages(t, drained, other)
 			s.mustRun(t, "applied", drained.Key, "--min=2")
 
-			b := s.sides[mistyped].balancer
+			b := s.balancers[mistyped]
 			setPrefix(t, b, typo)
 			if b.Name == withNginx.Name {
 				b.Lbsync.Kill()
@@ -37,7 +37,7 @@ func TestMistypedPrefix(t *testing.T) {
 			}
 			s.awaitExit(t, 3, "follows the prefix "+typo+", but holds hosts that are registered in "+s.Prefix(defaultService), "status")
 			s.expectExit(t, 5, "holds it under the prefix "+typo, "drain", drained.Key, "--wait=2s")
-			if got := askSides(10*pageGap, pageGap, askAsVisitor, s.sides...)[s.sides[mistyped]]; got.count(drained.name) == 0 {
+			if got := sendVisitors(b, 10, pageGap); got.Count(drained.Name) == 0 {
 				t.Errorf("the drained host gets no requests: %v", got)
 			}
 			s.mustRun(t, "drain", unrelated.Key, "--wait=1m")
@@ -54,32 +54,32 @@ func TestMistypedPrefix(t *testing.T) {
 // A reload takes the only service with hosts out of lbsync.yaml. The load balancer keeps serving it, and obeys its drains.
 func TestOnlyServiceWithHostsIsRemoved(t *testing.T) {
 	runsLight(t)
-	s := newJoinedSite(t)
+	s := startSite(t, twoServices)
 	host := s.addHost(t, nextService, "")
 	other := s.addHost(t, nextService, "")
-	changed := s.addBalancer(t, testsite.BalancerOptions{Name: "changed"}, "")
-	s.addBalancer(t, withHAProxy, "")
+	changed := s.addBalancer(t, testsite.BalancerOptions{Name: "changed"})
+	s.addBalancer(t, withHAProxy)
 	s.mustRun(t, "applied", host.Key, "--min=2")
 	s.mustRun(t, "route", "set", "shop.example.com", nextService, "--wait=1m")
 	s.awaitPages(t, host, other)
 
-	must(t, changed.balancer.Configure("services: {"+nextService+": {prefix: /services/typo}}"))
-	changed.balancer.Lbsync.Reload()
+	must(t, changed.Configure("services: {"+nextService+": {prefix: /services/typo}}"))
+	changed.Lbsync.Reload()
 	s.awaitExit(t, 3, "removes "+nextService+", and is not in use", "status")
 	s.mustRun(t, "drain", host.Key, "--wait=1m")
-	if got := askSides(10*pageGap, pageGap, askAsVisitor, changed)[changed]; got.count(other.name) != len(got) {
-		t.Errorf("the answers are %v, want only %s", got, other.name)
+	if got := sendVisitors(changed, 10, pageGap); got.Count(other.Name) != len(got) {
+		t.Errorf("the answers are %v, want only %s", got, other.Name)
 	}
 }
 
 // A host that is registered in two services on purpose can be drained in one of them.
 func TestDrainInOneOfTwoServices(t *testing.T) {
 	runsLight(t)
-	s := newJoinedSite(t)
+	s := startSite(t, twoServices)
 	host := s.addHost(t, defaultService, "")
-	second := s.Prefix(nextService) + "/" + host.name
-	s.mustRun(t, "set", second, host.addr)
-	b := s.addBalancer(t, withNginx, "").balancer
+	second := s.Prefix(nextService) + "/" + host.Name
+	s.mustRun(t, "set", second, host.Addr())
+	b := s.addBalancer(t, withNginx)
 	s.mustRun(t, "applied", second)
 	s.mustRun(t, "applied", host.Key)
 	b.Lbsync.Kill() // The next one begins with saved pools.

@@ -20,12 +20,12 @@ import (
 )
 
 // awaitProblem waits until the status has a problem with some words, the page has the same sentence, and the metrics have its kind.
-func (s shop) awaitProblem(t *testing.T, code int, kind, words string) {
+func (s *site) awaitProblem(t *testing.T, code int, kind, words string) {
 	t.Helper()
 	counted := regexp.MustCompile(`rollcall_problems\{kind="` + kind + `".*\} [1-9]`)
-	s.eventually(t, shopPatience, func() string {
+	eventually(t, statusPatience, func() string {
 		status := s.status(t)
-		i := slices.IndexFunc(status.Problems, func(p shopProblem) bool { return strings.Contains(p.Text, words) })
+		i := slices.IndexFunc(status.Problems, func(p siteProblem) bool { return strings.Contains(p.Text, words) })
 		switch {
 		case i < 0 || status.code != code:
 			return fmt.Sprintf("want code %d and %q, but status is %+v", code, words, status)
@@ -39,9 +39,9 @@ func (s shop) awaitProblem(t *testing.T, code int, kind, words string) {
 }
 
 // reissue replaces a machine's certificate with one of some age, as if the machine had been off for that long.
-func (s shop) reissue(t *testing.T, m *testsite.Machine, role pki.Role, age time.Duration) {
+func (s *site) reissue(t *testing.T, m *testsite.Machine, role pki.Role, age time.Duration) {
 	t.Helper()
-	node := s.site.Nodes[0]
+	node := s.Nodes[0]
 	file := m.Path("var/lib/rollcall/" + string(role) + "/cert.pem")
 	ca, err1 := enroll.ReadCA(node.Path("etc/rollcall/ca.pem"), node.Path("etc/rollcall/ca.key"))
 	cert, err2 := enroll.ReadCert(file)
@@ -59,21 +59,20 @@ func TestReturnWithExpiredCertificate(t *testing.T) {
 		return
 	}
 	s := startShop(t, "haproxy", "green")
-	webs := s.join(t, "web", "web1", "web2")
-	s.join(t, "green", "green1")
-	endService(t, s.Proxy, syscall.SIGUSR1)
-	endService(t, s.Lbsync, syscall.SIGTERM)
+	lb := s.balancers[0]
+	webs := s.addServing(t, "web", "web1", "web2")
+	s.addServing(t, "green", "green1")
+	endService(t, lb.Proxy, syscall.SIGUSR1)
+	endService(t, lb.Lbsync, syscall.SIGTERM)
 	s.awaitProblem(t, 8, "balancer", "lb1 is off")
-	s.wantOutage(t)
+	s.wantOutage(t, shopRoute)
 
-	other, err := s.site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb2"})
-	must(t, err)
-	must(t, other.Start(t.Context()))
+	s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"})
 	s.wantNoProblem(t)
-	s.succeeds(t, "drain", webs[0].Key, "--wait", shopPatience.String())
+	s.mustRun(t, "drain", webs[0].Key, "--wait", statusPatience.String())
 
-	s.reissue(t, s.Machine, pki.Balancer, 2*enroll.DefaultLifetime)
-	must(t, s.Start(t.Context()))
+	s.reissue(t, lb.Machine, pki.Balancer, 2*enroll.DefaultLifetime)
+	must(t, lb.Start(t.Context()))
 	s.awaitProblem(t, 7, "certificate", "balancer lb1 has expired")
 	s.wantServed(t, "", webs...)
 	for _, wait := range []string{"drain " + webs[0].Key, "route set " + shopRoute + " green"} {
@@ -82,8 +81,8 @@ func TestReturnWithExpiredCertificate(t *testing.T) {
 		}
 	}
 
-	s.reissue(t, s.Machine, pki.Balancer, 0)
-	s.succeeds(t, "drain", webs[0].Key, "--wait", shopPatience.String())
+	s.reissue(t, lb.Machine, pki.Balancer, 0)
+	s.mustRun(t, "drain", webs[0].Key, "--wait", statusPatience.String())
 	if _, reached := s.sample(t, "", webs[0]); len(reached) > 0 {
 		t.Error("the drained host gets requests")
 	}
@@ -93,7 +92,7 @@ func TestReturnWithExpiredCertificate(t *testing.T) {
 	s.reissue(t, webs[0].Machine, pki.Host, 2*enroll.DefaultLifetime)
 	must(t, webs[0].Agent.Start())
 	s.awaitProblem(t, 3, "certificate", "host web1 has expired")
-	s.succeeds(t, "machines", "revoke", "web1")
+	s.mustRun(t, "machines", "revoke", "web1")
 	s.wantNoProblem(t)
 }
 
@@ -104,35 +103,34 @@ func TestReturnWithoutServices(t *testing.T) {
 		return
 	}
 	s := startShop(t, "haproxy", "blue")
-	blues := s.join(t, "blue", "blue1", "blue2")
-	s.route(t, "blue")
-	other, err := s.site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb2"})
-	must(t, err)
-	must(t, other.Start(t.Context()))
+	lb := s.balancers[0]
+	blues := s.addServing(t, "blue", "blue1", "blue2")
+	s.routeShop(t, "blue")
+	s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"})
 	s.wantNoProblem(t)
 
-	endService(t, s.Proxy, syscall.SIGUSR1)
-	endService(t, s.Lbsync, syscall.SIGTERM)
-	copies, err := filepath.Glob(s.Path("var/lib/rollcall/lbsync/*/last-good.yaml"))
+	endService(t, lb.Proxy, syscall.SIGUSR1)
+	endService(t, lb.Lbsync, syscall.SIGTERM)
+	copies, err := filepath.Glob(lb.Path("var/lib/rollcall/lbsync/*/last-good.yaml"))
 	must(t, err, os.Remove(strings.Join(copies, "")))
-	must(t, s.Edit(testsite.LbsyncFile, "/services/*", "/servces/*"), s.Start(t.Context()))
+	must(t, lb.Edit(testsite.LbsyncFile, "/services/*", "/servces/*"), lb.Start(t.Context()))
 	s.awaitProblem(t, 7, "silent_balancer", "lb1 pools.cfg does not report")
 	if code, out := s.ask(t.Context(), "drain", blues[0].Key, "--wait", "2s"); code != 7 {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 	s.wantServed(t, shopRoute, blues...)
 
-	must(t, s.Edit(testsite.LbsyncFile, "/servces/*", "/services/*"))
-	s.Lbsync.Reload()
-	s.succeeds(t, "drain", blues[0].Key, "--wait", shopPatience.String())
+	must(t, lb.Edit(testsite.LbsyncFile, "/servces/*", "/services/*"))
+	lb.Lbsync.Reload()
+	s.mustRun(t, "drain", blues[0].Key, "--wait", statusPatience.String())
 	s.wantNoProblem(t)
 }
 
 // The first node knows what the status knows of the others, and of tokens.
 func testNodeProblems(t *testing.T) {
 	t.Helper()
-	s := shop{&answersSite{site: startSite(t, testsite.Options{Nodes: 3})}, t}
-	nodes := s.site.Nodes
+	s := startSite(t, testsite.Options{Nodes: 3})
+	nodes := s.Nodes
 	must(t, nodes[1].Edit("etc/rollcall/access.yaml", "{enrolled: reader, role: reader}", "{enrolled: reader, role: admin}"))
 	s.awaitProblem(t, 3, "node", "Nodes differ in their access rules")
 
@@ -140,12 +138,12 @@ func testNodeProblems(t *testing.T) {
 	s.wantNoProblem(t)
 	nodes[2].Kill()
 	s.awaitProblem(t, 3, "node", nodes[2].Name+" is missing")
-	s.succeeds(t, "members", "--forget", nodes[2].Name)
+	s.mustRun(t, "members", "--forget", nodes[2].Name)
 	s.awaitProblem(t, 3, "node", "no redundancy: "+nodes[1].Name+" is off")
-	s.succeeds(t, "machines", "revoke", nodes[1].Name)
+	s.mustRun(t, "machines", "revoke", nodes[1].Name)
 	s.wantNoProblem(t)
 
 	token := enroll.Token{ID: "template", Role: pki.Host, Reusable: true, Created: time.Now().AddDate(-1, 0, 0), Expires: time.Now().Add(time.Hour)}
-	s.succeeds(t, "set", "/_access/tokens/template", text.MustJSON("token", token))
+	s.mustRun(t, "set", "/_access/tokens/template", text.MustJSON("token", token))
 	s.awaitProblem(t, 3, "token", "token template expires")
 }

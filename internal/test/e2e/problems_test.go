@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/test/testsite"
 	"rollcall/registry/client"
 )
 
@@ -33,13 +35,13 @@ func TestProblems(t *testing.T) {
 func testBlueGreen(t *testing.T, kind string) {
 	t.Helper()
 	s := startShop(t, kind, "blue", "green")
-	web, blues, green := s.join(t, "web", "web1")[0], s.join(t, "blue", "blue1", "blue2"), s.join(t, "green", "green1")[0]
-	s.route(t, "blue")
+	web, blues, green := s.addServing(t, "web", "web1")[0], s.addServing(t, "blue", "blue1", "blue2"), s.addServing(t, "green", "green1")[0]
+	s.routeShop(t, "blue")
 	s.wantServed(t, shopRoute, blues...)
 
 	t.Run("the retired side stops", func(t *testing.T) {
-		visitors := s.startVisitors(t)
-		s.route(t, "green")
+		visitors := startShopVisitors(t, s.balancers[0])
+		s.routeShop(t, "green")
 		for _, h := range blues {
 			endService(t, h.Agent, syscall.SIGTERM)
 		}
@@ -48,33 +50,33 @@ func testBlueGreen(t *testing.T, kind string) {
 			t.Errorf("%s still gets requests", reached[0].Key)
 		}
 		for _, h := range blues {
-			s.stop(t, h)
+			s.switchOff(t, h, syscall.SIGTERM)
 		}
 		s.wantNoProblem(t)
 		s.wantServed(t, shopRoute, green)
-		s.wantAllAnswered(t, visitors, append(blues, green)...)
+		visitors.wantAllAnswered(t, append(blues, green)...)
 	})
 
 	t.Run("the default service stops", func(t *testing.T) {
-		s.stop(t, web)
+		s.switchOff(t, web, syscall.SIGTERM)
 		if kind == "haproxy" { // nginx does not count whether anybody needs it.
 			s.awaitLine(t, "only requests that match no route", "status")
-			s.awaitStatus(t, shopPatience, "no outage without visitors", func(status shopStatus) bool { return status.code == 3 })
+			s.awaitStatus(t, statusPatience, "no outage without visitors", func(status siteStatus) bool { return status.code == 3 })
 			s.sample(t, "")
 		}
-		s.awaitStatus(t, shopPatience, "an outage of web", func(status shopStatus) bool { return status.hasOutageOf(s.site.Prefix("web")) })
+		s.awaitStatus(t, statusPatience, "an outage of web", func(status siteStatus) bool { return status.hasOutageOf(s.Prefix("web")) })
 		s.awaitPage(t, "outage", true)
 		s.wantServed(t, shopRoute, green)
 	})
 
 	t.Run("the routed side stops", func(t *testing.T) {
-		s.wantServed(t, "", s.join(t, "web", "web2")...)
-		s.stop(t, green)
-		s.awaitStatus(t, shopPatience, "an outage of the route, and none of web", func(status shopStatus) bool {
-			return status.isRouteOutage() && !status.hasOutageOf(s.site.Prefix("web"))
+		s.wantServed(t, "", s.addServing(t, "web", "web2")...)
+		s.switchOff(t, green, syscall.SIGTERM)
+		s.awaitStatus(t, statusPatience, "an outage of the route, and none of web", func(status siteStatus) bool {
+			return status.isRouteOutage() && !status.hasOutageOf(s.Prefix("web"))
 		})
 		s.awaitPage(t, "outage", true)
-		s.wantOutage(t)
+		s.wantOutage(t, shopRoute)
 	})
 }
 
@@ -84,18 +86,18 @@ var rollbackCommand = regexp.MustCompile(`"registry (route set ` + regexp.QuoteM
 func testBadRelease(t *testing.T) {
 	t.Helper()
 	s := startShop(t, "haproxy", "blue", "green")
-	s.join(t, "web", "web1")
-	blue, green := s.join(t, "blue", "blue1")[0], s.join(t, "green", "green1")[0]
-	green.failsVisits.Store(true)
-	s.route(t, "blue")
-	s.startVisitors(t)
+	s.addServing(t, "web", "web1")
+	blue, green := s.addServing(t, "blue", "blue1")[0], s.addServing(t, "green", "green1")[0]
+	green.set(t, testsite.FailsPages)
+	s.routeShop(t, "blue")
+	startShopVisitors(t, s.balancers[0])
 	s.wantServed(t, shopRoute, blue)
-	s.route(t, "green")
+	s.routeShop(t, "green")
 
 	rollback := "route set " + shopRoute + " blue"
 	t.Run("fails all requests", func(t *testing.T) {
-		status := s.awaitStatus(t, shopPatience, "an outage of the route", shopStatus.isRouteOutage)
-		if s.wantOutage(t); green.visits.Load() == 0 {
+		status := s.awaitStatus(t, statusPatience, "an outage of the route", siteStatus.isRouteOutage)
+		if s.wantOutage(t, shopRoute); green.Visits.Load() == 0 {
 			t.Error("green has got no request")
 		}
 		for _, p := range status.Problems {
@@ -108,48 +110,48 @@ func testBadRelease(t *testing.T) {
 	})
 
 	t.Run("is rolled back", func(t *testing.T) {
-		s.succeeds(t, strings.Fields(rollback)...)
-		s.awaitStatus(t, 20*time.Second, "no problem", shopStatus.isWell)
+		s.mustRun(t, strings.Fields(rollback)...)
+		s.awaitStatus(t, 20*time.Second, "no problem", siteStatus.isWell)
 		s.wantServed(t, shopRoute, blue)
 	})
 
 	t.Run("the only HAProxy dies", func(t *testing.T) {
-		s.Proxy.Kill()
-		s.awaitStatus(t, shopPatience, "an outage of the route", shopStatus.isRouteOutage)
-		s.wantOutage(t)
+		s.balancers[0].Proxy.Kill()
+		s.awaitStatus(t, statusPatience, "an outage of the route", siteStatus.isRouteOutage)
+		s.wantOutage(t, shopRoute)
 	})
 }
 
 func testHostProblems(t *testing.T) {
 	t.Helper()
 	s := startShop(t, "haproxy", "canary")
-	webs, canaries := s.join(t, "web", "web1", "web2", "web3"), s.join(t, "canary", "green1", "green2")
-	s.route(t, "canary")
+	webs, canaries := s.addServing(t, "web", "web1", "web2", "web3"), s.addServing(t, "canary", "green1", "green2")
+	s.routeShop(t, "canary")
 	s.wantServed(t, "", webs...)
 
 	t.Run("one of three is killed", func(t *testing.T) {
-		s.kill(t, webs[2])
+		s.switchOff(t, webs[2], syscall.SIGKILL)
 		s.wantServed(t, "", webs[:2]...)
 		s.awaitLine(t, `web3 +\S+ +missing\b`, "hosts", "pool web")
 		s.wantNoProblem(t)
 	})
 
 	t.Run("redundancy is lost and restored", func(t *testing.T) {
-		s.kill(t, webs[1])
+		s.switchOff(t, webs[1], syscall.SIGKILL)
 		s.wantServed(t, "", webs[0])
-		s.awaitStatus(t, shopPatience, "exit code 3", func(status shopStatus) bool { return status.code == 3 })
+		s.awaitStatus(t, statusPatience, "exit code 3", func(status siteStatus) bool { return status.code == 3 })
 		s.awaitPage(t, "warn", true)
-		s.wantServed(t, "", webs[0], s.join(t, "web", "web4")[0])
+		s.wantServed(t, "", webs[0], s.addServing(t, "web", "web4")[0])
 		s.wantNoProblem(t)
 	})
 
 	t.Run("a drain by key ends by name", func(t *testing.T) {
-		s.succeeds(t, "drain", "/services/canary/green1", "--wait", shopPatience.String())
+		s.mustRun(t, "drain", "/services/canary/green1", "--wait", statusPatience.String())
 		if failed, reached := s.sample(t, shopRoute, canaries[0]); failed > 0 || len(reached) > 0 {
 			t.Errorf("%d requests fail, and the drained host gets some: %v", failed, len(reached) > 0)
 		}
-		s.succeeds(t, "undrain", "green1")
-		s.succeeds(t, "applied", canaries[0].Key, "--healthy", "--timeout", shopPatience.String())
+		s.mustRun(t, "undrain", "green1")
+		s.mustRun(t, "applied", canaries[0].Key, "--healthy", "--timeout", statusPatience.String())
 		s.wantServed(t, shopRoute, canaries...)
 	})
 
@@ -157,13 +159,13 @@ func testHostProblems(t *testing.T) {
 }
 
 // testFailedCheck looks for the reason wherever users do. It must not wake watchers at each check.
-func testFailedCheck(t *testing.T, s shop, h *shopHost) {
+func testFailedCheck(t *testing.T, s *site, h *host) {
 	t.Helper()
-	h.failsCheck.Store(true)
-	s.succeeds(t, "applied", h.Key, "--gone")
-	down, err := s.site.Client.Get(t.Context(), h.Key, client.GetOptions{})
+	h.SetUnready(true)
+	s.mustRun(t, "applied", h.Key, "--gone")
+	down, err := s.Client.Get(t.Context(), h.Key, client.GetOptions{})
 	must(t, err)
-	checks := h.failedChecks.Load()
+	checks := h.FailedChecks.Load()
 	if failed, reached := s.sample(t, "", h); failed > 0 || len(reached) > 0 {
 		t.Errorf("%d requests fail, and the host that is down gets some: %v", failed, len(reached) > 0)
 	}
@@ -173,13 +175,52 @@ func testFailedCheck(t *testing.T, s shop, h *shopHost) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), shopTTL)
 	defer cancel()
-	event, err := s.site.Client.Watch(h.Key, client.WatchOptions{AfterIndex: down.Index}).Next(ctx)
+	event, err := s.Client.Watch(h.Key, client.WatchOptions{AfterIndex: down.Index}).Next(ctx)
 	switch {
 	case err == nil:
 		t.Errorf("the entry was %s, and a watch has seen: %s %s", down.Node.Value, event.Action, event.Node.Value)
 	case !errors.Is(err, context.DeadlineExceeded):
 		t.Error(err)
-	case h.failedChecks.Load() < checks+3:
+	case h.FailedChecks.Load() < checks+3:
 		t.Error("the agent has stopped checking")
 	}
+}
+
+const (
+	shopRoute = "shop.test"
+	shopTTL   = 4 * time.Second
+)
+
+// startShop starts a site with one load balancer. The operator's own rule leads to the service web.
+func startShop(t *testing.T, kind string, services ...string) *site {
+	t.Helper()
+	s := startSite(t, testsite.Options{Services: append([]string{"web"}, services...)})
+	s.addBalancer(t, testsite.BalancerOptions{Name: "lb1", Nginx: kind == "nginx"})
+	return s
+}
+
+// addServing starts hosts of a service with quick agents, and returns when the load balancer has them in service.
+func (s *site) addServing(t *testing.T, service string, names ...string) (hosts []*host) {
+	t.Helper()
+	settings := fmt.Sprintf("{ttl: %v, check_interval: 300ms, check_timeout: 5s, rise: 1, fall: 2}", shopTTL)
+	for _, name := range names {
+		hosts = append(hosts, s.addNamed(t, name, service, settings))
+	}
+	for _, h := range hosts {
+		s.mustRun(t, "applied", h.Key, "--healthy")
+	}
+	return hosts
+}
+
+// switchOff ends a host's agent with a signal, and then its application. It returns when the load balancer has dropped the host.
+func (s *site) switchOff(t *testing.T, h *host, signal syscall.Signal) {
+	t.Helper()
+	endService(t, h.Agent, signal)
+	h.set(t, testsite.Dead)
+	s.mustRun(t, "applied", h.Key, "--gone")
+}
+
+func (s *site) routeShop(t *testing.T, service string) {
+	t.Helper()
+	s.mustRun(t, "route", "set", shopRoute, service, "--wait", statusPatience.String())
 }

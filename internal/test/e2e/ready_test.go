@@ -28,7 +28,7 @@ var routedServices = []string{"api", "shop", "blog"}
 
 // A routedSite has working and broken routes, and is 20 ms away from its new load balancers.
 type routedSite struct {
-	*testsite.Site
+	*site
 	t     *testing.T
 	relay string // the URL of the node, behind the delay
 }
@@ -36,27 +36,25 @@ type routedSite struct {
 func startRoutedSite(t *testing.T) *routedSite {
 	t.Helper()
 	s := startSite(t, testsite.Options{})
-	administer(t, s, "set /services/web/a "+lbtest.NewBackend(t, "web", "127.0.0.2").Addr)
+	s.run(t, "set /services/web/a "+lbtest.NewBackend(t, "web", "127.0.0.2").Addr)
 	for _, name := range routedServices {
-		administer(t, s, "set /services/"+name+"/a "+lbtest.NewBackend(t, name, "127.0.0.2").Addr)
-		administer(t, s, "route set --force "+name+".example.com "+name)
+		s.run(t, "set /services/"+name+"/a "+lbtest.NewBackend(t, name, "127.0.0.2").Addr)
+		s.run(t, "route set --force "+name+".example.com "+name)
 	}
-	administer(t, s, "set /services/dead/a 127.0.0.2:"+lbtest.FreePort(t))
-	administer(t, s, "route set --force dead.example.com dead")
-	administer(t, s, "route set --force missing.example.com missing")
-	administer(t, s, "set "+route.Name("invalid.example.com").Key()+" a=b=c")
+	s.run(t, "set /services/dead/a 127.0.0.2:"+lbtest.FreePort(t))
+	s.run(t, "route set --force dead.example.com dead")
+	s.run(t, "route set --force missing.example.com missing")
+	s.run(t, "set "+route.Name("invalid.example.com").Key()+" a=b=c")
 	relay, err := latency.Relay(t.Context(), strings.TrimPrefix(s.Nodes[0].URL, "https://"), 20*time.Millisecond)
 	must(t, err)
-	return &routedSite{Site: s, t: t, relay: "https://" + relay}
+	return &routedSite{site: s, t: t, relay: "https://" + relay}
 }
 
 // addBalancer returns a load balancer that has not started, and the address of its monitoring port. An nginx has a live imported host.
 func (s *routedSite) addBalancer(kind string) (b *testsite.Balancer, monitoring string) {
 	t := s.t
-	lbtest.Program(t, kind)
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb", Nginx: kind == "nginx"})
-	must(t, err)
-	monitoring, err = ports.FreeAddr(t.Context())
+	b = s.joinBalancer(t, testsite.BalancerOptions{Name: "lb", Nginx: kind == "nginx"})
+	monitoring, err := ports.FreeAddr(t.Context())
 	must(t, err, b.Write(testsite.MonitoringFile, "lbsync: "+monitoring), b.Configure("endpoints: ["+s.relay+"]"))
 	if kind == "nginx" {
 		pools, err := os.ReadFile(b.Pools)
@@ -143,8 +141,8 @@ func TestBalancerStaysReady(t *testing.T) {
 	must(t, b.Start(t.Context()))
 	s.awaitReady(monitoring, readyLimit)
 	s.awaitReady(b.Status, readyLimit)
-	administer(t, s.Site, "set /services/late/a "+lbtest.NewBackend(t, "late", "127.0.0.2").Addr)
-	administer(t, s.Site, "route set --force late.example.com late")
+	s.run(t, "set /services/late/a "+lbtest.NewBackend(t, "late", "127.0.0.2").Addr)
+	s.run(t, "route set --force late.example.com late")
 	lbtest.Eventually(t, 30*time.Second, "the later route works", func() bool {
 		for _, address := range []string{monitoring, b.Status} {
 			if status, body := askPort(t.Context(), nil, http.MethodGet, "http://"+address+"/readyz"); status != http.StatusOK {
@@ -167,7 +165,7 @@ func TestRoutesWorkWhenJoinReturns(t *testing.T) {
 	m.installHAProxy()
 	m.write(testsite.MonitoringFile, "lbsync: ''")
 	port := lbtest.FreePort(t)
-	token := printedToken.FindString(administer(t, s.Site, "token create --role balancer"))
+	token := printedToken.FindString(s.run(t, "token create --role balancer"))
 	join := func(flags ...string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), readyLimit)

@@ -37,7 +37,7 @@ const recipeQuiet = 3 * time.Second
 
 // A commandRecipe runs on a joined site, whose default service the command names.
 type commandRecipe struct {
-	*joinedSite
+	*site
 	args    []string
 	service string
 	port    string // of HAProxy
@@ -51,7 +51,7 @@ func newCommandRecipe(t *testing.T, command string) *commandRecipe {
 	t.Helper()
 	r := &commandRecipe{args: strings.Fields(command)[1:]}
 	r.service = r.args[2]
-	r.joinedSite = &joinedSite{Site: startSite(t, testsite.Options{Services: []string{r.service}})}
+	r.site = startSite(t, testsite.Options{Services: []string{r.service}})
 	return r
 }
 
@@ -96,8 +96,7 @@ func (r *commandRecipe) application(name string, isSick *atomic.Bool) http.Handl
 // start starts an HAProxy whose defaults have a timeout in place of Debian's 50 seconds, and runs the command.
 func (r *commandRecipe) start(t *testing.T, timeout string) {
 	t.Helper()
-	b, err := r.JoinBalancer(t.Context(), withHAProxy)
-	must(t, err)
+	b := r.joinBalancer(t, withHAProxy)
 	must(t, b.Edit(testsite.HAProxyFile, "client 50000", "client "+timeout), b.Edit(testsite.HAProxyFile, "server 50000", "server "+timeout))
 	must(t, b.Start(t.Context()))
 	r.port = b.Port
@@ -105,7 +104,7 @@ func (r *commandRecipe) start(t *testing.T, timeout string) {
 		_, trouble := lbtest.Get(t.Context(), r.port)
 		return trouble == ""
 	})
-	r.mustRun(t, "applied", r.Prefix(r.service)+"/one", fmt.Sprint("--min=", 1+len(r.sides)))
+	r.mustRun(t, "applied", r.Prefix(r.service)+"/one", fmt.Sprint("--min=", len(r.balancers)))
 	r.mustRun(t, r.args...)
 }
 
@@ -136,7 +135,7 @@ func (r *commandRecipe) source(t *testing.T) {
 	nginx := r.addBalancer(t, withNginx, "services: {web: {verbatim: null}}") // The registry leaves an imported upstream alone.
 	r.start(t, "50s")
 	wantVisitorsToStay(t, r.port, newClient)
-	wantVisitorsToStay(t, nginx.port, newClient)
+	wantVisitorsToStay(t, nginx.Port, newClient)
 }
 
 // wantVisitorsToStay checks that each visitor stays at one host, and that both hosts have some.

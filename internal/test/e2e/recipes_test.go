@@ -433,9 +433,9 @@ func testNginx(t *testing.T, r *recipe) {
 
 func testNginxRetries(t *testing.T, r *recipe) {
 	t.Helper()
-	hosts := newFaultyHosts(t)
+	hosts := startHostGroup(t)
 	for i, h := range hosts {
-		r.registry.Set("/services/web", fmt.Sprint("h", i), h.addr)
+		r.registry.Set("/services/web", fmt.Sprint("h", i), h.Addr())
 	}
 	r.start(t, "60s", "3500ms")
 	hosts.awaitServed(t, r.ports["80"])

@@ -22,18 +22,10 @@ import (
 // fails, and drains work after each step.
 func rollBothWays(t *testing.T, released, current string) {
 	t.Helper()
-	lbtest.Program(t, "haproxy")
 	installed := filepath.Join(t.TempDir(), "registry")
 	installProgram(t, released, installed)
-	s, err := testsite.Start(t.Context(), testsite.Options{Program: installed, Nodes: 3})
-	must(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(s.Logs())
-		}
-		must(t, s.Close())
-	})
-	b := startBalancerOf(t, s)
+	s := startSite(t, testsite.Options{Program: installed, Nodes: 3})
+	b := s.addBalancer(t, withHAProxy)
 	run := func(args ...string) {
 		t.Helper()
 		_, err := s.Run(t.Context(), args...)

@@ -18,10 +18,10 @@ func upgradeToSettings(t *testing.T, released, current string) {
 	t.Helper()
 	installed := filepath.Join(t.TempDir(), "registry")
 	installProgram(t, released, installed)
-	s := &joinedSite{Site: startSite(t, testsite.Options{Program: installed})}
+	s := startSite(t, testsite.Options{Program: installed})
 	node := s.Nodes[0]
-	first := s.addBalancer(t, testsite.BalancerOptions{Name: "lb1"}, "").balancer
-	second := s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"}, "").balancer
+	first := s.addBalancer(t, testsite.BalancerOptions{Name: "lb1"})
+	second := s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"})
 	s.awaitPages(t, s.addHost(t, defaultService, ""), s.addHost(t, defaultService, ""))
 	judge := &cookieJudge{service: defaultService}
 	judge.isSticky.Store(new(false))

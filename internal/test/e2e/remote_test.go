@@ -19,13 +19,13 @@ import (
 )
 
 // issueToken returns a new token with a role.
-func issueToken(t *testing.T, s *testsite.Site, role string) string {
+func issueToken(t *testing.T, s *site, role string) string {
 	t.Helper()
-	return regexp.MustCompile(`rc-\S+`).FindString(administer(t, s, "token create --role "+role))
+	return regexp.MustCompile(`rc-\S+`).FindString(s.run(t, "token create --role "+role))
 }
 
 // onLaptop prepares a command that has nothing but a token.
-func onLaptop(t *testing.T, s *testsite.Site, token, command string) *exec.Cmd {
+func onLaptop(t *testing.T, s *site, token, command string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), s.Command(t.Context()).Path, strings.Fields(command)...)
 	cmd.Env = []string{"ROLLCALL_CLIENT_CONFIG=", "ROLLCALL_TOKEN=" + token}
@@ -75,7 +75,7 @@ func TestTokenIsAllThatCommandsNeed(t *testing.T) {
 }
 
 // checkTokenStaysSecret points a command at servers that are no nodes. One has a host's certificate from the cluster's CA.
-func checkTokenStaysSecret(t *testing.T, s *testsite.Site, token string) {
+func checkTokenStaysSecret(t *testing.T, s *site, token string) {
 	t.Helper()
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "" {
@@ -105,7 +105,7 @@ func checkTokenStaysSecret(t *testing.T, s *testsite.Site, token string) {
 }
 
 // checkTunnel runs commands in a network of their own, whose only way out leads to the first node.
-func checkTunnel(t *testing.T, s *testsite.Site, token string) {
+func checkTunnel(t *testing.T, s *site, token string) {
 	t.Helper()
 	socket := s.Nodes[0].Path("tunnel")
 	const tunnel = "defaults\n timeout connect 5s\n timeout client 30s\n timeout server 30s\nlisten tunnel\n"

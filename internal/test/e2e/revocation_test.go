@@ -32,10 +32,10 @@ func holderOf(t *testing.T, m *testsite.Machine, role string) credentialHolder {
 	return credentialHolder{t: t, files: client.TLSFiles{CACert: m.Path("etc/rollcall/ca.pem"), Cert: dir + "/cert.pem", Key: dir + "/key.pem"}}
 }
 
-func newReaderToken(t *testing.T, s *testsite.Site) credentialHolder {
+func newReaderToken(t *testing.T, s *site) credentialHolder {
 	t.Helper()
 	h := credentialHolder{t: t, files: client.TLSFiles{CACert: s.Nodes[0].Path("etc/rollcall/ca.pem")}}
-	must(t, json.Unmarshal([]byte(administer(t, s, "token create --json --role reader")), &h.token))
+	must(t, json.Unmarshal([]byte(s.run(t, "token create --json --role reader")), &h.token))
 	return h
 }
 
@@ -55,15 +55,8 @@ func (h credentialHolder) get(url string) (status int, body io.Reader) {
 }
 
 // administer runs a command as the administrator.
-func administer(t *testing.T, s *testsite.Site, command string) string {
-	t.Helper()
-	out, err := s.Run(t.Context(), strings.Fields(command)...)
-	must(t, err)
-	return out
-}
-
 // joinWebHost joins a host with a web server. It does not start the agent.
-func joinWebHost(t *testing.T, s *testsite.Site, name string) *testsite.Host {
+func joinWebHost(t *testing.T, s *site, name string) *testsite.Host {
 	t.Helper()
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
@@ -77,7 +70,7 @@ func TestRevocationEndsOpenResponses(t *testing.T) {
 	s := startSite(t, testsite.Options{})
 	host, reader := holderOf(t, joinWebHost(t, s, "fe1").Machine, "host"), newReaderToken(t, s)
 	const key = "/services/web/listed"
-	administer(t, s, "set "+key+" 127.0.0.1:1")
+	s.run(t, "set "+key+" 127.0.0.1:1")
 	open := map[string]io.Reader{}
 	for _, path := range []string{
 		"/v2/keys" + key + "?wait=true", "/v2/keys/?wait=true&recursive=true&stream=true", "/v2/keys/idle?wait=true", "/ui/events", "/ui/host/events?key=" + key,
@@ -85,9 +78,9 @@ func TestRevocationEndsOpenResponses(t *testing.T) {
 		_, open["host "+path] = host.get(s.Nodes[0].URL + path)
 		_, open["reader "+path] = reader.get(s.Nodes[0].URL + path)
 	}
-	administer(t, s, "machines revoke fe1")
-	administer(t, s, "token revoke "+reader.token.ID)
-	administer(t, s, "set "+key+" 127.0.0.99:1")
+	s.run(t, "machines revoke fe1")
+	s.run(t, "token revoke "+reader.token.ID)
+	s.run(t, "set "+key+" 127.0.0.99:1")
 	for name, body := range open {
 		if got, err := io.ReadAll(body); !errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(string(got), "127.0.0.99") {
 			t.Errorf("%s: %v after %.200s", name, err, got)
@@ -100,8 +93,7 @@ func TestLbsyncRefusesRevokedMachine(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{})
 	revoked, other := holderOf(t, joinWebHost(t, s, "fe1").Machine, "host"), holderOf(t, joinWebHost(t, s, "fe2").Machine, "host")
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb1"})
-	must(t, err)
+	b := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb1"})
 	own := holderOf(t, s.Nodes[0].Machine, "node").files
 	must(t, b.Configure(fmt.Sprintf("listen_tls: {cert: %q, key: %q, client_ca: %q}", own.Cert, own.Key, own.CACert)))
 	must(t, b.Lbsync.Start(), b.Lbsync.AwaitListening(t.Context(), b.Status))
@@ -112,7 +104,7 @@ func TestLbsyncRefusesRevokedMachine(t *testing.T) {
 	if got := statusOf(revoked, "/status"); got != http.StatusOK {
 		t.Fatalf("before the revocation: %d", got)
 	}
-	administer(t, s, "machines revoke fe1")
+	s.run(t, "machines revoke fe1")
 	t.Log(pollSlowly(t, 10*time.Second, "fe1 is refused", func() bool { return statusOf(revoked, "/status") == http.StatusUnauthorized }))
 	endService(t, b.Lbsync, syscall.SIGTERM)
 	s.Nodes[0].Kill()

@@ -20,7 +20,7 @@ import (
 )
 
 // run runs a command with the credential.
-func (h credentialHolder) run(s *testsite.Site, command string) (code int, output string) {
+func (h credentialHolder) run(s *site, command string) (code int, output string) {
 	h.t.Helper()
 	flags := " --cert " + h.files.Cert + " --key " + h.files.Key
 	if h.token.Token != "" {
@@ -34,13 +34,12 @@ func (h credentialHolder) run(s *testsite.Site, command string) (code int, outpu
 func TestCredsAreSecret(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{})
-	administer(t, s, "set /creds/db 127.9.9.9:5432")
+	s.run(t, "set /creds/db 127.9.9.9:5432")
 	host := joinWebHost(t, s, "fe1")
-	balancer, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb1"})
-	must(t, err)
+	balancer := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb1"})
 	must(t, host.Agent.Start(), balancer.Start(t.Context()))
-	administer(t, s, "applied "+host.Key)
-	address := regexp.MustCompile(`127.0.0.1:\d+`).FindString(administer(t, s, "get "+host.Key))
+	s.run(t, "applied "+host.Key)
+	address := regexp.MustCompile(`127.0.0.1:\d+`).FindString(s.run(t, "get "+host.Key))
 	for _, h := range []credentialHolder{holderOf(t, host.Machine, "host"), holderOf(t, balancer.Machine, "balancer"), newReaderToken(t, s)} {
 		for _, command := range []string{"get /creds/db", "ls /creds", "backup -"} {
 			if code, out := h.run(s, command); code == 0 || !strings.Contains(out, "secrets: true") {
@@ -66,7 +65,7 @@ func TestCredsAreSecret(t *testing.T) {
 }
 
 // leavesAsInCloud stops an agent, and waits with its credential as an agent does before it approves a termination.
-func leavesAsInCloud(t *testing.T, s *testsite.Site, host *testsite.Host) {
+func leavesAsInCloud(t *testing.T, s *site, host *testsite.Host) {
 	t.Helper()
 	conf, err := holderOf(t, host.Machine, "host").files.Config()
 	must(t, err)
@@ -75,7 +74,7 @@ func leavesAsInCloud(t *testing.T, s *testsite.Site, host *testsite.Host) {
 	defer c.Close()
 	before, other := time.Now(), httptest.NewServer(http.NotFoundHandler())
 	defer other.Close()
-	administer(t, s, "set /services/web/other "+other.Listener.Addr().String())
+	s.run(t, "set /services/web/other "+other.Listener.Addr().String())
 	endService(t, host.Agent, syscall.SIGTERM)
 	must(t, (&machines.Machines{Client: c, Reports: config.DefaultReport}).AwaitLeft(t.Context(), []string{host.Name}, before))
 }
@@ -83,7 +82,7 @@ func leavesAsInCloud(t *testing.T, s *testsite.Site, host *testsite.Host) {
 func TestStatusComparesAccessOfNodes(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{Nodes: 2})
-	administer(t, s, "status")
+	s.run(t, "status")
 	n2 := s.Nodes[1]
 	endService(t, n2.Service, syscall.SIGTERM)
 	must(t, n2.Edit("etc/rollcall/registry.yaml", "\nsecret_prefix:", "\n#"), n2.Edit("etc/rollcall/access.yaml", "role: balancer", "role: admin"))

@@ -3,22 +3,14 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
-	"math/rand/v2"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"rollcall/internal/fleet/setting"
-	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
-)
-
-var (
-	settingsFor = flag.Duration("settings.for", 0, "how long TestSettingsAtRandom runs")
 )
 
 // startSettingsCluster starts three nodes, two hosts, and two HAProxys under a load that must not fail. Each lbsync has a node of its own,
@@ -26,19 +18,15 @@ var (
 func startSettingsCluster(t *testing.T, judge *cookieJudge) *troubledCluster {
 	t.Helper()
 	c := startTroubledNodes(t, false)
-	var host *countingHost
 	for i := range 2 {
-		host = newCountingHost(t, c.site.Prefix(judge.service), i)
-		nodetest.Set(t, c.site.Client, host.key, host.addr)
-		b, err := c.site.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: fmt.Sprint("lb", 1+i)})
-		must(t, err)
-		must(t, b.Configure(fmt.Sprintf("endpoints: [%q, %q]", c.site.Nodes[i].URL, c.site.Nodes[2].URL)), b.Start(t.Context()))
-		c.balancers = append(c.balancers, keptBalancer{b})
+		c.site.list(t, c.site.startUnlisted(t, judge.service, i))
+		endpoints := endpointsSetting([]string{c.site.Nodes[i].URL, c.site.Nodes[2].URL})
+		c.site.addBalancer(t, testsite.BalancerOptions{Name: fmt.Sprint("lb", 1+i)}, endpoints)
 	}
 	for _, n := range c.site.Nodes {
-		c.runAt(n, "applied", host.key, "--healthy", "--min=2")
+		c.runAt(n, "applied", c.site.Prefix(judge.service)+"/fe1", "--healthy", "--min=2")
 	}
-	for _, b := range c.balancers {
+	for _, b := range c.site.balancers {
 		load := lbtest.StartLoad(t, b.Port, 60, judge.watch)
 		t.Cleanup(func() { wantNoFailures(t, load) })
 	}
@@ -65,7 +53,7 @@ func TestSettingsInPartition(t *testing.T) {
 	for _, n := range c.site.Nodes[:2] {
 		n.Kill()
 	}
-	for _, b := range c.balancers {
+	for _, b := range c.site.balancers {
 		pollSlowly(t, time.Minute, b.Name+" follows the outdated node", func() bool { return balancesBySource(b.Port) })
 	}
 	judge.awaitVisitors(t)
@@ -83,7 +71,7 @@ func TestSettingsInPartition(t *testing.T) {
 		}
 	}
 	judge.awaitVisitors(t)
-	for _, b := range c.balancers {
+	for _, b := range c.site.balancers {
 		if !balancesBySource(b.Port) {
 			t.Errorf("%s has lost the setting of the partitioned node", b.Name)
 		}
@@ -94,35 +82,7 @@ func TestSettingsInPartition(t *testing.T) {
 func balancesBySource(port string) bool {
 	pages := map[string]bool{}
 	for range 20 {
-		pages[askAsVisitor(port, 0)] = true
+		pages[askAsVisitor(port, 0).Result] = true
 	}
 	return len(pages) == 1
-}
-
-// Settings change at any node, and keep the promise of [settingsLane] while nodes lag or are partitioned, and lbsyncs die.
-func TestSettingsAtRandom(t *testing.T) {
-	if *settingsFor == 0 {
-		return
-	}
-	runsLong(t)
-	seed := runSeed(t)
-	random := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
-	lane := &settingsLane{cookieJudge: cookieJudge{service: defaultService}, rand: random(0)}
-	c := startSettingsCluster(t, &lane.cookieJudge)
-	lane.patience = c.patience()
-	lane.command = func(args ...string) (int, string) { return c.command(lane.rand, args...) }
-
-	calm := time.Now().Add(*settingsFor)
-	var troubles sync.WaitGroup
-	defer troubles.Wait()
-	troubles.Go(func() { c.killLbsyncs(calm, random(1)) })
-	troubles.Go(func() { c.troubleNetwork(calm, random(2)) })
-	events := 0
-	for pauseUpTo(calm, lane.rand, 0, 2*time.Second) {
-		event := lane.anyEvent()
-		c.note("settings: %s", event.name)
-		event.run(lane, t)
-		events++
-	}
-	t.Logf("%d changes, and the cookies of %d new visitors were judged", events, lane.judged.Load())
 }

@@ -1,10 +1,7 @@
 package e2e
 
 import (
-	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,8 +13,8 @@ import (
 // A setting applies from the first request of the first host, and outlasts restarts without a registry, and restores.
 func TestSettingsLast(t *testing.T) {
 	runsLight(t)
-	s := newJoinedSite(t)
-	b := s.addBalancer(t, withHAProxy, "").balancer
+	s := startSite(t, twoServices)
+	b := s.addBalancer(t, withHAProxy)
 	withoutSetting := s.backUp(t)
 	s.mustRun(t, "service", "set", defaultService, "--sticky=cookie", "--wait=30s")
 	host := s.addHost(t, defaultService, "")
@@ -27,10 +24,7 @@ func TestSettingsLast(t *testing.T) {
 	wantNoSettingsFrom(t, b.Machine)
 
 	s.Nodes[0].Kill()
-	b.Lbsync.Kill()
-	b.Proxy.Kill()
-	awaitClosedPort(t, b)
-	must(t, b.Start(t.Context()))
+	must(t, b.Kill(t.Context()), b.Start(t.Context()))
 	wantStickyFromStart(t, b, "after a restart without a registry")
 	judge := &cookieJudge{service: defaultService}
 	judge.isSticky.Store(new(true))
@@ -43,23 +37,11 @@ func TestSettingsLast(t *testing.T) {
 	judge.awaitVisitors(t)
 
 	s.restore(t, withSetting)
-	later := s.addBalancer(t, testsite.BalancerOptions{Name: "later"}, "").balancer
+	later := s.addBalancer(t, testsite.BalancerOptions{Name: "later"})
 	wantStickyFromStart(t, later, "after a restore")
 	judge.change(false, func() { s.mustRun(t, "service", "unset", defaultService, "sticky", "--wait=30s") })
 	judge.awaitVisitors(t)
 	wantNoFailures(t, load)
-}
-
-// awaitClosedPort waits for the end of a killed HAProxy's worker. It can outlive its master, and would be taken for the next HAProxy.
-func awaitClosedPort(t *testing.T, b *testsite.Balancer) {
-	t.Helper()
-	lbtest.Eventually(t, time.Minute, "the port of "+b.Name+" is closed", func() bool {
-		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", "127.0.0.1:"+b.Port)
-		if err == nil {
-			conn.Close()
-		}
-		return err != nil
-	})
 }
 
 // wantStickyFromStart checks the first page that a load balancer serves.
@@ -94,22 +76,4 @@ func wantNoSettingsFrom(t *testing.T, m *testsite.Machine) {
 			t.Errorf("%v on %s: exit code %d: %s", args, m.Name, code, said)
 		}
 	}
-}
-
-func (s *joinedSite) backUp(t *testing.T) (file string) {
-	t.Helper()
-	file = filepath.Join(t.TempDir(), "backup")
-	s.mustRun(t, "backup", file)
-	return file
-}
-
-// restore takes the only node back to a backup.
-func (s *joinedSite) restore(t *testing.T, file string) {
-	t.Helper()
-	n := s.Nodes[0]
-	n.Kill()
-	data := n.Path("var/lib/rollcall/registry")
-	must(t, os.RemoveAll(data))
-	s.mustRun(t, "restore", file, "--data-dir", data)
-	must(t, n.Start(), n.AwaitReady(t.Context()))
 }

@@ -1,8 +1,7 @@
 package e2e
 
 import (
-	"fmt"
-	"net/http"
+	"context"
 	"net/http/cookiejar"
 	"os"
 	"strings"
@@ -19,23 +18,23 @@ const obeysChecks = "services: {web: {fail_open: false}}"
 // and a backend that never fails open loses nothing.
 func TestShortSharedFaultChangesNothing(t *testing.T) {
 	runsLight(t)
-	s := newJoinedSite(t)
+	s := startSite(t, twoServices)
 	var pages []string
 	for range 3 {
-		pages = append(pages, s.addHost(t, defaultService, "").name)
+		pages = append(pages, s.addHost(t, defaultService, "").Name)
 	}
 	sticky := s.addBalancer(t, testsite.BalancerOptions{Name: "sticky"}, "services: {web: {cookie: SRV}}")
 	s.addBalancer(t, testsite.BalancerOptions{Name: "imported"}, obeysChecks)
 	// The imported server has no agent, and so reports no fault. The end of its hold would be another reason for a reload.
-	nginx := s.addBalancer(t, withNginx, "services: {web: {loss_window: 10m}}").balancer
+	nginx := s.addBalancer(t, withNginx, "services: {web: {loss_window: 10m}}")
 	s.awaitPages(t, s.hosts...)
 	for _, length := range []time.Duration{time.Second, 2 * time.Second} {
 		var clients []stickyClient
 		for range s.hosts {
-			clients = append(clients, newStickyClient(t, sticky.port))
+			clients = append(clients, newStickyClient(t, sticky.Port))
 		}
-		ask := func(port string, visitor int) string {
-			if port == sticky.port {
+		ask := func(port string, visitor int) testsite.Visit {
+			if port == sticky.Port {
 				return clients[visitor%len(clients)].ask()
 			}
 			return askAsVisitor(port, visitor)
@@ -46,8 +45,8 @@ func TestShortSharedFaultChangesNothing(t *testing.T) {
 			time.Sleep(agentDetection.answering) // Hosts that fail again sooner are flapping, and get slower checks.
 		})
 		for one, answers := range got {
-			if wrong := answers.wrong(0, pages...); len(wrong) > 0 {
-				t.Errorf("fault of %v, %s: of %d answers, these were wrong: %v", length, one.balancer.Name, len(answers), wrong)
+			if wrong := answers.Wrong(0, pages...); len(wrong) > 0 {
+				t.Errorf("fault of %v, %s: of %d answers, these were wrong: %v", length, one.Name, len(answers), wrong)
 			}
 		}
 		if reloads := reloadsBegun(t, nginx) - before; reloads > 0 {
@@ -70,24 +69,24 @@ func reloadsBegun(t *testing.T, b *testsite.Balancer) int {
 }
 
 // failAllChecks has each host fail its check for some time, a little later than the previous host.
-func (s *joinedSite) failAllChecks(t *testing.T, length time.Duration) {
+func (s *site) failAllChecks(t *testing.T, length time.Duration) {
 	t.Helper()
 	const lag = 100 * time.Millisecond
-	setAll := func(c hostCondition) {
+	setAll := func(c testsite.Condition) {
 		for _, h := range s.hosts {
 			h.set(t, c)
 			time.Sleep(lag)
 		}
 	}
 	over := time.After(length)
-	setAll(hostFailsCheck)
+	setAll(testsite.FailsCheck)
 	<-over
-	setAll(hostHealthy)
+	setAll(testsite.Healthy)
 }
 
 // A stickyClient has a session at the host that answered its first request.
 type stickyClient struct {
-	client     *http.Client
+	visitor    testsite.Visitor
 	port, host string
 }
 
@@ -95,28 +94,30 @@ func newStickyClient(t *testing.T, port string) stickyClient {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
 	must(t, err)
-	c := stickyClient{client: visitorClient(0), port: port}
-	c.client.Jar = jar
-	c.host = getPage(c.client, port, splitRoute{})
+	c := stickyClient{visitor: numberedVisitor(0), port: port}
+	c.visitor.Jar = jar
+	c.host = c.visitor.Visit(t.Context(), port).Result
 	return c
 }
 
-// ask returns the page if it is from the client's host.
-func (c stickyClient) ask() string {
-	page := getPage(c.client, c.port, splitRoute{})
-	if page != c.host {
-		return fmt.Sprint(page, " in place of ", c.host)
+// ask returns a visit whose result is the page only if that is from the client's host.
+func (c stickyClient) ask() testsite.Visit {
+	v := c.visitor.Visit(context.Background(), c.port)
+	if v.Result != c.host {
+		v.Result += " in place of " + c.host
 	}
-	return page
+	return v
 }
 
 // Only the primary passes the agents' check. When the role moves, all hosts may fail it for a moment. Requests follow the role as quickly as
 // behind a static HAProxy, and none reaches a host that never had it.
 func TestAgentsCheckSelectsRole(t *testing.T) {
 	runsLight(t)
-	s := newJoinedSite(t)
-	for _, c := range []hostCondition{hostHealthy, hostFailsCheck, hostFailsCheck} {
-		s.addHostIn(t, c, defaultService, "")
+	s := startSite(t, twoServices)
+	for _, c := range []testsite.Condition{testsite.Healthy, testsite.FailsCheck, testsite.FailsCheck} {
+		h := startNumbered(t, len(s.hosts), defaultService)
+		h.set(t, c)
+		s.add(t, h, "")
 	}
 	s.addBalancer(t, withHAProxy, obeysChecks)
 	s.addBalancer(t, withNginx, obeysChecks)
@@ -127,17 +128,17 @@ func TestAgentsCheckSelectsRole(t *testing.T) {
 		standby := s.hosts[(i+2)%len(s.hosts)]
 		settled := election + haproxyDetection.answering + schedulingSlack
 		got := s.visitDuring(askAsVisitor, func() {
-			previous.set(t, hostFailsCheck)
+			previous.set(t, testsite.FailsCheck)
 			time.Sleep(election)
-			next.set(t, hostHealthy)
+			next.set(t, testsite.Healthy)
 			time.Sleep(agentDetection.answering) // A host that fails again sooner is flapping, and gets slower checks.
 		})
 		for one, answers := range got {
-			if wrong := answers.wrong(settled, next.name); len(wrong) > 0 {
-				t.Errorf("election of %v, %s: wrong answers after %v: %v", election, one.balancer.Name, settled, wrong)
+			if wrong := answers.Wrong(settled, next.Name); len(wrong) > 0 {
+				t.Errorf("election of %v, %s: wrong answers after %v: %v", election, one.Name, settled, wrong)
 			}
-			if n := answers.count(standby.name); n > 0 {
-				t.Errorf("election of %v, %s: the standby got %d requests", election, one.balancer.Name, n)
+			if n := answers.Count(standby.Name); n > 0 {
+				t.Errorf("election of %v, %s: the standby got %d requests", election, one.Name, n)
 			}
 		}
 	}

@@ -1,13 +1,9 @@
 package e2e
 
 import (
-	"cmp"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -15,11 +11,7 @@ import (
 	"rollcall/internal/base/child/childtest"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/lbtest/ports"
 )
-
-// These name the host that has answered, and its service.
-const answererHeader, serviceHeader = "Answerer", "Service"
 
 // troubleHostOptions describe a troubleHost.
 type troubleHostOptions struct {
@@ -29,39 +21,33 @@ type troubleHostOptions struct {
 	agent         string // settings of the agent
 }
 
-// A troubleHost is a web server and its agent, which live and die apart from each other.
+// A troubleHost is an application and its agent, which live and die apart from each other.
 type troubleHost struct {
 	sync.Mutex // Held by the trouble that stops something of the host.
-	*testsite.Host
+	*host
 
-	options troubleHostOptions
-	workers workerPool
+	byProgram bool
 
-	mu    sync.Mutex // guards what follows
-	addr  string
-	web   *http.Server
-	wrong bool // The agent has a wrong check.
-
-	sick     atomic.Bool // The agent's check fails.
-	unready  atomic.Bool // HAProxy's check fails.
-	released atomic.Bool // No balancer uses the host, as lbsync says.
-	visits   atomic.Int64
-	late     atomic.Int64 // visits while it was released
+	mu    sync.Mutex // held while the agent's file changes
+	wrong bool       // The agent has a wrong check; guarded by mu.
 }
 
 // joinTroubleHost returns a host that has not booted yet.
-func joinTroubleHost(t *testing.T, s *testsite.Site, o troubleHostOptions) (_ *troubleHost, err error) {
+func joinTroubleHost(t *testing.T, s *site, o troubleHostOptions) (*troubleHost, error) {
 	t.Helper()
-	o.ip = cmp.Or(o.ip, "127.0.0.1")
-	h := &troubleHost{options: o, workers: newWorkerPool(), addr: net.JoinHostPort(o.ip, lbtest.FreePort(t))}
-	if h.Host, err = s.JoinHost(t.Context(), testsite.HostOptions{Name: o.name, Service: o.service, Address: h.addr, Check: "/healthz"}); err != nil {
+	app := testsite.AppOptions{Name: o.name, Service: o.service, IP: o.ip, Workers: workersPerHost}
+	h := &troubleHost{host: newHost(t, app), byProgram: o.byProgram}
+	h.SetPageTime(5 * time.Millisecond) // Some requests are under way at each moment.
+	if err := s.join(t.Context(), h.host, o.agent); err != nil {
 		return nil, err
 	}
-	t.Cleanup(h.stopWeb)
 	childtest.WriteScript(t, h.Path("check"), "#!/bin/sh\ntest ! -e \"$0.fails\"\n")
 	h.configure(t)
-	return h, h.Configure(o.agent)
+	return h, nil
 }
+
+// setUnready has HAProxy's check fail, or pass again.
+func (h *troubleHost) setUnready(isUnready bool) { h.SetUnready(isUnready, "/ready") }
 
 // setCheckMode says who may run the program of the check.
 func (h *troubleHost) setCheckMode(t *testing.T, mode os.FileMode) {
@@ -72,7 +58,7 @@ func (h *troubleHost) setCheckMode(t *testing.T, mode os.FileMode) {
 // setSick has the agent's check fail, or be good again. The web server works all the time.
 func (h *troubleHost) setSick(t *testing.T, sick bool) {
 	t.Helper()
-	h.sick.Store(sick)
+	h.SetUnready(sick, testsite.CheckPath)
 	if sick {
 		noError(t, os.WriteFile(h.Path("check.fails"), nil, 0o600))
 		return
@@ -96,75 +82,33 @@ func (h *troubleHost) move(t *testing.T) {
 	port := lbtest.FreePort(t)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.addr = net.JoinHostPort(h.options.ip, port)
+	h.Move(port)
 	h.configure(t)
 }
 
 // configure writes the agent's settings. The caller holds mu, if others know the host.
 func (h *troubleHost) configure(t *testing.T) {
 	t.Helper()
-	check := "http://" + h.addr + "/healthz"
+	check := "http://" + h.Addr() + testsite.CheckPath
 	switch {
 	case h.wrong:
-		check = "http://" + h.addr + "/wrong"
-	case h.options.byProgram:
+		check = "http://" + h.Addr() + testsite.MissingPath
+	case h.byProgram:
 		check = h.Path("check")
 	}
-	noError(t, h.Configure(fmt.Sprintf("{value: %q, check: %q}", h.addr, check)))
+	noError(t, h.Configure(fmt.Sprintf("{value: %q, check: %q}", h.Addr(), check)))
 }
 
-// stopWeb ends the web server and its connections at once.
-func (h *troubleHost) stopWeb() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.web != nil {
-		_ = h.web.Close() // Requests under way fail.
-		h.web = nil
-	}
-}
-
-// boot starts the web server and the agent.
+// boot starts the application and the agent.
 func (h *troubleHost) boot(t *testing.T) {
 	t.Helper()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var err error
-	h.web, err = ports.Serve(t.Context(), h.addr, h)
-	noError(t, err, h.Agent.Start())
+	h.set(t, testsite.Healthy)
+	noError(t, h.Agent.Start())
 }
 
 // shutDown stops the host as an init system does: the agent first.
 func (h *troubleHost) shutDown(t *testing.T) {
 	t.Helper()
 	endService(t, h.Agent, syscall.SIGTERM)
-	h.stopWeb()
-}
-
-// ServeHTTP answers the agent, HAProxy's check and clients.
-func (h *troubleHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	isLate := h.released.Load()
-	defer h.workers.take()()
-	switch r.URL.Path {
-	case "/healthz":
-		if h.sick.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-	case "/ready":
-		if h.unready.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-	case "/wrong":
-		http.NotFound(w, r)
-	default:
-		if r.UserAgent() == "rollcall-lbsync" { // A probe is no visit.
-			return
-		}
-		h.visits.Add(1)
-		if isLate {
-			h.late.Add(1)
-		}
-		w.Header().Set(answererHeader, h.options.name)
-		w.Header().Set(serviceHeader, h.options.service)
-		time.Sleep(5 * time.Millisecond) // Some requests are under way at each moment.
-	}
+	h.set(t, testsite.Dead)
 }

@@ -66,7 +66,7 @@ func (s *troubleSite) broken() (failures []lbtest.Failure, allowed int) {
 // holds tells whether the promise has been kept so far.
 func (s *troubleSite) holds() bool {
 	failures, _ := s.broken()
-	return len(failures) == 0 && !slices.ContainsFunc(s.hosts, func(h *troubleHost) bool { return h.late.Load() > 0 })
+	return len(failures) == 0 && !slices.ContainsFunc(s.hosts, func(h *troubleHost) bool { return h.Unexpected.Load() > 0 })
 }
 
 // verify ends the load and checks the promise: no request fails, unless the host was killed that had it. A released host gets none. HAProxy
@@ -85,7 +85,7 @@ func (s *troubleSite) verify(t *testing.T) {
 		t.Errorf("a request from %s to %s has failed: %s%s", s.clock(f.Began), s.clock(f.Ended), f.Text, s.during(f))
 	}
 	for _, h := range s.hosts {
-		if n := h.late.Load(); n > 0 {
+		if n := h.Unexpected.Load(); n > 0 {
 			t.Errorf("%s got %d requests after it was released", h.Name, n)
 		}
 	}

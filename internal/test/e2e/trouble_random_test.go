@@ -310,7 +310,7 @@ func (m *troubleMaker) shutDown(t *testing.T, h *troubleHost) {
 	if !wasHandled {
 		defer m.noteKill(time.Now())
 	}
-	h.stopWeb()
+	h.set(t, testsite.Dead)
 }
 
 func (m *troubleMaker) drainHost(t *testing.T) {
@@ -321,9 +321,9 @@ func (m *troubleMaker) drainHost(t *testing.T) {
 		defer m.begin("an operator drains %s", h.Name)()
 		m.insist(t, "drain", h.Key, "--down")
 		m.insist(t, "applied", h.Key, "--gone")
-		h.released.Store(true)
+		h.ExpectsNoVisits.Store(true)
 		m.pause(0, 5*time.Second)
-		h.released.Store(false)
+		h.ExpectsNoVisits.Store(false)
 		m.insist(t, "undrain", h.Key)
 		m.awaitVisits(t, h)
 	}

@@ -30,8 +30,7 @@ var laneServices = []string{"web", "blue", "green"}
 // A routeLane is a route under load that gets into one situation after the other. Between them it leads to blue. The promise: none of its
 // requests fails, and each reaches a service that the returned waits allow.
 type routeLane struct {
-	site      *testsite.Site
-	balancers []*testsite.Balancer
+	site *site
 	// host has the IP and the agent's settings of the lane's hosts.
 	host troubleHostOptions
 	// command runs one as an administrator, and returns its exit code and output.
@@ -75,11 +74,11 @@ func (l *routeLane) start(t *testing.T, perSecond int, adjust ...func(*http.Clie
 	l.blue.boot(t)
 	l.green.boot(t)
 	for _, h := range []*troubleHost{l.blue, l.green} {
-		l.insist(t, "applied", h.Key, "--healthy", fmt.Sprint("--min=", len(l.balancers)))
+		l.insist(t, "applied", h.Key, "--healthy", fmt.Sprint("--min=", len(l.site.balancers)))
 	}
 	l.insist(t, "route", "set", laneName, "blue", "--wait=10s")
-	l.allowed = &rollout{phases: [][]string{{"blue"}}, balancers: len(l.balancers)}
-	for i, b := range l.balancers {
+	l.allowed = &rollout{phases: [][]string{{"blue"}}, balancers: len(l.site.balancers)}
+	for i, b := range l.site.balancers {
 		judged := func(c *http.Client) { c.Transport = laneTransport{c.Transport, l, i} }
 		l.loads = append(l.loads, lbtest.StartLoad(t, b.Port, perSecond, append(slices.Clip(adjust), fromAnywhere, judged)...))
 	}
@@ -103,7 +102,7 @@ func (v laneTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil || resp.StatusCode != http.StatusOK {
 		return resp, err
 	}
-	if err := v.lane.allowed.judge(began, answer{v.balancer, resp.Header.Get(serviceHeader)}); err != nil {
+	if err := v.lane.allowed.judge(began, answer{v.balancer, resp.Header.Get(testsite.ServiceHeader)}); err != nil {
 		resp.Body.Close()
 		return nil, err
 	}
@@ -114,7 +113,7 @@ func (v laneTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (l *routeLane) failures() (failures []lbtest.Failure, requests int) {
 	for i, load := range l.loads {
 		for _, f := range load.Failures() {
-			f.Text = laneName + " at " + l.balancers[i].Name + ": " + f.Text
+			f.Text = laneName + " at " + l.site.balancers[i].Name + ": " + f.Text
 			failures = append(failures, f)
 		}
 		requests += load.Done()
@@ -205,7 +204,7 @@ func (l *routeLane) split(t *testing.T) {
 // onlyReaches reports whether 40 new clients of each load balancer all reach a service.
 func (l *routeLane) onlyReaches(t *testing.T, service string) bool {
 	t.Helper()
-	for i, b := range l.balancers {
+	for i, b := range l.site.balancers {
 		c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 		fromAnywhere(c)
 		c.Transport = laneTransport{c.Transport, l, i}
@@ -214,7 +213,7 @@ func (l *routeLane) onlyReaches(t *testing.T, service string) bool {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if resp.Body.Close(); resp.Header.Get(serviceHeader) != service {
+			if resp.Body.Close(); resp.Header.Get(testsite.ServiceHeader) != service {
 				return false
 			}
 		}
@@ -256,7 +255,7 @@ func (l *routeLane) canaryFails(t *testing.T) {
 // canaryFailsOwnCheck is only for a site without nginx, which has no check of its own.
 func (l *routeLane) canaryFailsOwnCheck(t *testing.T) {
 	t.Helper()
-	l.canaryLosesShare(t, l.green.unready.Store)
+	l.canaryLosesShare(t, l.green.setUnready)
 }
 
 // A canary that fails its check loses its share, although its service fails open. It gets it back when it passes again.
@@ -311,7 +310,7 @@ func (l *routeLane) newService(t *testing.T) {
 func (l *routeLane) switchOff(t *testing.T, h *troubleHost) {
 	t.Helper()
 	l.underWay.Lock()
-	h.stopWeb()
+	h.set(t, testsite.Dead)
 	l.underWay.Unlock()
 	endService(t, h.Agent, syscall.SIGKILL)
 }
@@ -341,7 +340,7 @@ func (l *routeLane) targetIsDown(t *testing.T) {
 func (l *routeLane) targetFailsOwnCheck(t *testing.T) {
 	t.Helper()
 	h, service := l.joinNew(t)
-	h.unready.Store(true)
+	h.setUnready(true)
 	l.isRefused(t, h, service)
 }
 
@@ -355,7 +354,7 @@ func (l *routeLane) isRefused(t *testing.T, h *troubleHost, service string) {
 		return !word.Match(text)
 	}
 	pollSlowly(t, l.patience, "the load balancers have "+service, func() bool {
-		isKnown := !slices.ContainsFunc(l.balancers, lacks)
+		isKnown := !slices.ContainsFunc(l.site.balancers, lacks)
 		if code, said := l.command("route", "set", laneName, service, "--wait=2s"); code == 0 {
 			t.Fatalf("a route to a service that has never passed its check: %s", said)
 		}

@@ -45,7 +45,7 @@ type troubleOptions struct {
 
 // A troubleSite is HAProxy under load, with lbsync, a node and hosts. Each is a process of its own, so that each can fail by itself.
 type troubleSite struct {
-	*testsite.Site
+	*site
 	log      *lbtest.Log
 	node     *testsite.Service
 	balancer *testsite.Balancer
@@ -79,18 +79,18 @@ func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
 	if o.lane != nil {
 		options.Services = laneServices
 	}
-	s.Site = startSite(t, options)
+	s.site = startSite(t, options)
 	s.node = s.Nodes[0].Service
 	s.startBalancer(t, o)
 	for i := range o.hosts {
-		h, err := joinTroubleHost(t, s.Site, troubleHostOptions{name: fmt.Sprint("fe", i), service: s.Services[0], byProgram: o.byProgram(i), agent: troubleAgent})
+		h, err := joinTroubleHost(t, s.site, troubleHostOptions{name: fmt.Sprint("fe", i), service: s.Services[0], byProgram: o.byProgram(i), agent: troubleAgent})
 		must(t, err)
 		h.boot(t)
 		s.hosts = append(s.hosts, h)
 	}
 	if o.lane != nil {
 		s.lane = &routeLane{
-			site: s.Site, balancers: []*testsite.Balancer{s.balancer}, host: troubleHostOptions{agent: troubleAgent}, patience: troublePatience, rand: o.lane,
+			site: s.site, host: troubleHostOptions{agent: troubleAgent}, patience: troublePatience, rand: o.lane,
 			command: func(args ...string) (int, string) { return outcome(s.Command(t.Context(), args...)) },
 		}
 		s.lane.start(t, 100)
@@ -112,8 +112,7 @@ func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
 
 func (s *troubleSite) startBalancer(t *testing.T, o troubleOptions) {
 	t.Helper()
-	b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "lb1"})
-	must(t, err)
+	b := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb1"})
 	s.balancer = b
 	b.Proxy.Args = append(b.Proxy.Args, "-dM") // HAProxy overwrites memory that it has freed, so that it does not use it unseen.
 	keys := fmt.Sprintf(`balance: %s, %s, max_hold: %v, extra: {haproxy: "%s"}`, cmp.Or(o.balance, "leastconn"), readyCheck, troubleHold, troubleExtra)
@@ -133,18 +132,11 @@ func (s *troubleSite) startBalancer(t *testing.T, o troubleOptions) {
 	must(t, b.Start(t.Context()))
 }
 
-// registry runs a command of an administrator.
-func (s *troubleSite) registry(t *testing.T, args ...string) error {
-	t.Helper()
-	_, err := s.Run(t.Context(), args...)
-	return err
-}
-
 // kill ends all of a host, as a loss of power does.
 func (s *troubleSite) kill(t *testing.T, h *troubleHost) {
 	t.Helper()
 	began := time.Now()
-	h.stopWeb()
+	h.set(t, testsite.Dead)
 	s.noteKill(began)
 	endService(t, h.Agent, syscall.SIGKILL)
 }
@@ -152,7 +144,7 @@ func (s *troubleSite) kill(t *testing.T, h *troubleHost) {
 // setUnready has HAProxy's own check fail at all hosts, or be good again.
 func (s *troubleSite) setUnready(unready bool) {
 	for _, h := range s.hosts {
-		h.unready.Store(unready)
+		h.setUnready(unready)
 	}
 }
 
@@ -161,7 +153,7 @@ func (s *troubleSite) overload(wait time.Duration) (stop func()) {
 	s.isOverloaded.Store(true)
 	stops := []func(){func() { s.isOverloaded.Store(false) }}
 	for _, h := range s.hosts {
-		stops = append(stops, h.workers.overload(wait))
+		stops = append(stops, h.Overload(wait))
 	}
 	return func() {
 		for _, stop := range stops {
@@ -222,12 +214,12 @@ func (s *troubleSite) awaitVisitsOf(t *testing.T, number int) {
 	t.Helper()
 	var before []int64
 	for _, h := range s.hosts {
-		before = append(before, h.visits.Load())
+		before = append(before, h.Visits.Load())
 	}
 	lbtest.Eventually(t, troublePatience, fmt.Sprintf("clients come to %d hosts", number), func() bool {
 		visited := 0
 		for i, h := range s.hosts {
-			if h.visits.Load() > before[i] {
+			if h.Visits.Load() > before[i] {
 				visited++
 			}
 		}
@@ -240,8 +232,8 @@ func (s *troubleSite) awaitVisitsOf(t *testing.T, number int) {
 func (s *troubleSite) awaitVisits(t *testing.T, hosts ...*troubleHost) {
 	t.Helper()
 	for _, h := range hosts {
-		before := h.visits.Load()
-		for left := troublePatience; h.visits.Load() == before; {
+		before := h.Visits.Load()
+		for left := troublePatience; h.Visits.Load() == before; {
 			began := time.Now()
 			time.Sleep(10 * time.Millisecond)
 			if !s.isOverloaded.Load() {

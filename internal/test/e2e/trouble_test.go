@@ -116,7 +116,7 @@ func someChecksFail(t *testing.T, s *troubleSite) {
 	s.awaitReport(t, "down", sick)
 	s.awaitReleased(t, sick)
 	s.awaitVisits(t, s.hosts[1:]...)
-	sick.released.Store(false)
+	sick.ExpectsNoVisits.Store(false)
 	sick.setSick(t, false)
 }
 
@@ -193,7 +193,7 @@ func agentOfOnlyWorkingHostKilled(t *testing.T, s *troubleSite) {
 	t.Helper()
 	working, failing := s.hosts[0], s.hosts[1:]
 	for _, h := range failing {
-		h.unready.Store(true)
+		h.setUnready(true)
 	}
 	pollSlowly(t, troublePatience, "the others are reported as failing", func() bool {
 		all, _ := applied.Reports(t.Context(), s.Client, config.DefaultReport, s.Prefix(s.Services[0]), time.Time{}) // The next poll tries again.
@@ -252,7 +252,7 @@ func hostDrained(t *testing.T, s *troubleSite) {
 	s.drain(t, h)
 	s.endAgents(t, syscall.SIGTERM, h)
 	noError(t, h.Agent.Start())
-	s.awaitEntry(t, h, h.addr)
+	s.awaitEntry(t, h, h.Addr())
 	s.awaitVisits(t, s.hosts[1:]...)
 	s.undrain(t, h)
 }
@@ -264,7 +264,7 @@ func hostRemoved(t *testing.T, s *troubleSite) {
 	if err := s.registry(t, "rm", h.Key); err != nil {
 		t.Fatal(err)
 	}
-	s.awaitEntry(t, h, h.addr)
+	s.awaitEntry(t, h, h.Addr())
 }
 
 // HAProxy goes on without lbsync, which then follows what has changed meanwhile.
@@ -297,17 +297,17 @@ func hostLeavesAfterCrash(t *testing.T, s *troubleSite) {
 	h := s.hosts[0]
 	endService(t, s.balancer.Lbsync, syscall.SIGTERM)
 	s.endAgents(t, syscall.SIGKILL, h)
-	_, err := s.Client.Set(t.Context(), h.Key, h.addr, client.SetOptions{}) // The crash takes this change out of the history.
+	_, err := s.Client.Set(t.Context(), h.Key, h.Addr(), client.SetOptions{}) // The crash takes this change out of the history.
 	must(t, err)
 	endService(t, s.node, syscall.SIGKILL)
 	must(t, s.node.Start())
-	s.awaitEntry(t, h, h.addr)
+	s.awaitEntry(t, h, h.Addr())
 	_, err = s.Client.Delete(t.Context(), h.Key, client.DeleteOptions{})
 	must(t, err)
 	must(t, s.balancer.Lbsync.Start())
 	s.awaitReleased(t, h)
-	lbtest.Eventually(t, troublePatience, "lbsync knows the cause", func() bool { return s.log.Has(h.addr + ": deleted") })
-	h.released.Store(false)
+	lbtest.Eventually(t, troublePatience, "lbsync knows the cause", func() bool { return s.log.Has(h.Addr() + ": deleted") })
+	h.ExpectsNoVisits.Store(false)
 	noError(t, h.Agent.Start())
 }
 
@@ -365,7 +365,7 @@ func (s *troubleSite) awaitReleased(t *testing.T, h *troubleHost) {
 	if err := s.registry(t, "applied", h.Key, "--gone"); err != nil {
 		t.Fatal(err)
 	}
-	h.released.Store(true)
+	h.ExpectsNoVisits.Store(true)
 }
 
 // drain takes a host out of service, as an operator does.
@@ -379,7 +379,7 @@ func (s *troubleSite) drain(t *testing.T, h *troubleHost) {
 
 func (s *troubleSite) undrain(t *testing.T, h *troubleHost) {
 	t.Helper()
-	h.released.Store(false)
+	h.ExpectsNoVisits.Store(false)
 	if err := s.registry(t, "undrain", h.Key); err != nil {
 		t.Fatal(err)
 	}

@@ -125,7 +125,7 @@ func (s *truthSite) needsOperator() bool {
 // A truthLook is what visitors get, and what operators are told.
 type truthLook struct {
 	visits []*truthVisit
-	status shopStatus
+	status siteStatus
 	pages  map[string][]string // the problems, by node
 	// ofNodes and ofAll are the critical alerts of the two monitors. The warnings are those of the first.
 	ofNodes, ofAll, warnings firingAlerts
@@ -199,7 +199,7 @@ func problemLine(isOutage bool, text string) string {
 	return movingFigure.ReplaceAllString(text, "#")
 }
 
-func (s shopStatus) asOnPage() (problems []string) {
+func (s siteStatus) asOnPage() (problems []string) {
 	for _, p := range s.Problems {
 		problems = append(problems, problemLine(p.Severity == "outage", withoutFiles(p.Text)))
 	}
@@ -208,7 +208,7 @@ func (s shopStatus) asOnPage() (problems []string) {
 }
 
 func (s *truthSite) problemsOnPage(n *testsite.Node) (problems []string) {
-	c := http.Client{Timeout: shopPatience, Transport: &http.Transport{TLSClientConfig: s.TLS.Clone(), DisableKeepAlives: true}}
+	c := http.Client{Timeout: statusPatience, Transport: &http.Transport{TLSClientConfig: s.TLS.Clone(), DisableKeepAlives: true}}
 	resp, err := c.Get(n.URL + "/ui")
 	if err != nil {
 		return []string{err.Error()}
@@ -307,7 +307,7 @@ func (s *truthSite) checkPromises(v *truthVisit) {
 			s.t.Errorf("UNTRUE: drain --wait has succeeded, but %s counts %d requests of %v", h.Name, count, v)
 			h.drainedAt = nil
 		}
-		if want := s.serviceOf(v); want != "" && want != h.service {
+		if want := s.serviceOf(v); want != "" && want != h.Service {
 			s.t.Errorf("UNTRUE: the route to %s was confirmed, but %s counts %d requests of %v", want, h.Name, count, v)
 			s.routedAt = nil
 		}

@@ -18,12 +18,11 @@ import (
 
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/lbtest/ports"
 )
 
 // A truthSite is a joined cluster in namespaces of its own, with a record of what has been done to it.
 type truthSite struct {
-	*testsite.Site
+	*site
 	t    *testing.T
 	rand *rand.Rand
 
@@ -69,13 +68,11 @@ type truthBalancer struct {
 }
 
 type truthHost struct {
-	*testsite.Host
-	machine     *truthMachine
-	service     string
-	application *http.Server // nil while it is down
-	requests    sync.Map     // has the path of each request that has arrived
-	isDrained   bool
-	drainedAt   []*truthBalancer // those that have confirmed it
+	*host
+	machine   *truthMachine
+	requests  sync.Map // has the path of each request that has arrived
+	isDrained bool
+	drainedAt []*truthBalancer // those that have confirmed it
 }
 
 const truthFirewall = `table ip site {
@@ -92,8 +89,7 @@ func startTruthSite(t *testing.T, plan truthPlan, r *rand.Rand) *truthSite {
 	for _, place := range places {
 		lbtest.IP(t, "address", "add", place.IP+"/24", "dev", "eth0")
 	}
-	s.Site = startSite(t, testsite.Options{Nodes: 3, Places: places, Static: true, Services: []string{"web", "shop"}})
-	lbtest.Program(t, "nginx")
+	s.site = startSite(t, testsite.Options{Nodes: 3, Places: places, Static: true, Services: []string{"web", "shop"}})
 	s.nft(truthFirewall)
 	var nodes, lbsyncs []string
 	for _, n := range s.Nodes {
@@ -101,16 +97,16 @@ func startTruthSite(t *testing.T, plan truthPlan, r *rand.Rand) *truthSite {
 		nodes = append(nodes, strings.TrimPrefix(n.URL, "https://"))
 	}
 	for _, o := range plan.balancers {
-		lbsyncs = append(lbsyncs, s.addBalancer(o).Status)
+		lbsyncs = append(lbsyncs, s.addBalancerMachine(o).Status)
 	}
 	if !plan.isRoutesOnly {
 		s.domains = append(s.domains, "www.test")
 		for i := range 4 {
-			s.addHost("web", 1+i)
+			s.addHostMachine("web", 1+i)
 		}
 	}
-	s.addHost("shop", 1)
-	s.addHost("shop", 2)
+	s.addHostMachine("shop", 1)
+	s.addHostMachine("shop", 2)
 	s.repair()
 	const intervals = "{scrape_interval: 2s, evaluation_interval: 2s}"
 	ca := s.Nodes[0].Path("etc/rollcall/ca.pem")
@@ -119,10 +115,9 @@ func startTruthSite(t *testing.T, plan truthPlan, r *rand.Rand) *truthSite {
 	return s
 }
 
-func (s *truthSite) addBalancer(o testsite.BalancerOptions) *truthBalancer {
+func (s *truthSite) addBalancerMachine(o testsite.BalancerOptions) *truthBalancer {
 	o.Bind = "0.0.0.0:80"
-	joined, err := s.JoinBalancer(s.t.Context(), o)
-	must(s.t, err)
+	joined := s.joinBalancer(s.t, o)
 	ip, enter := s.addNetwork(joined.Machine, 1+len(s.balancers))
 	joined.Status = ip + ":4002"
 	must(s.t, joined.Configure("listen: "+joined.Status))
@@ -154,37 +149,24 @@ nsenter --net="$1" sh -ec "ip link set eth0 up; ip address add 10.1.$2.2/24 dev 
 	return fmt.Sprintf("10.1.%d.2", number), []string{"nsenter", "--net=" + file}
 }
 
-func (s *truthSite) addHost(service string, number int) {
+func (s *truthSite) addHostMachine(service string, number int) {
 	port := lbtest.FreePort(s.t)
-	o := testsite.HostOptions{Name: fmt.Sprint(service, number), Service: service, Address: appIP + ":" + port, Check: "/ready"}
-	joined, err := s.JoinHost(s.t.Context(), o)
-	must(s.t, err)
-	must(s.t, joined.Configure("{ttl: 6s, check_interval: 1s, check_timeout: 5s, drain_timeout: 5s}"))
+	h := &truthHost{host: newHost(s.t, testsite.AppOptions{Name: fmt.Sprint(service, number), Service: service, IP: appIP, Port: port})}
+	h.Handle(func(_ http.ResponseWriter, r *http.Request) { h.requests.Store(r.URL.Path, true) }, nil)
+	must(s.t, s.join(s.t.Context(), h.host, "{ttl: 6s, check_interval: 1s, check_timeout: 5s, drain_timeout: 5s}"))
 	s.nft("add element ip site hosts { %s }", port)
-	h := &truthHost{Host: joined, service: service}
-	h.machine = &truthMachine{name: h.Name, units: []*testsite.Service{h.Agent}, port: port, afterUnits: h.stopApplication}
-	h.machine.beforeUnits = func() {
-		if h.application == nil {
-			h.application, err = ports.Serve(s.t.Context(), o.Address, h)
-			must(s.t, err)
-		}
+	h.machine = &truthMachine{
+		name:        h.Name,
+		units:       []*testsite.Service{h.Agent},
+		port:        port,
+		beforeUnits: func() { h.set(s.t, testsite.Healthy) },
+		afterUnits:  func() { h.set(s.t, testsite.Dead) },
 	}
 	s.hosts = append(s.hosts, h)
 }
 
-func (h *truthHost) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
-	h.requests.Store(r.URL.Path, true)
-}
-
-func (h *truthHost) stopApplication() {
-	if h.application != nil {
-		h.application.Close()
-		h.application = nil
-	}
-}
-
 func (s *truthSite) hostsOf(service string) []*truthHost {
-	return slices.DeleteFunc(slices.Clone(s.hosts), func(h *truthHost) bool { return h.service != service })
+	return slices.DeleteFunc(slices.Clone(s.hosts), func(h *truthHost) bool { return h.Service != service })
 }
 
 func machinesOf(hosts []*truthHost) (machines []*truthMachine) {

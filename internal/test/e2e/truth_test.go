@@ -42,8 +42,7 @@ var truthPlans = []truthPlan{
 func TestTruthAtRandom(t *testing.T) {
 	runsManySites(t)
 	seed := runSeed(t)
-	flags := []string{fmt.Sprint("-truth.seed=", seed), fmt.Sprint("-truth.for=", *truthFor), "-truth.events=" + *truthScript}
-	t.Log(flags[0])
+	flags := []string{fmt.Sprint("-seed=", seed), fmt.Sprint("-truth.for=", *truthFor), "-truth.events=" + *truthScript}
 	flags = append(flags, "-truth.all", "-site.alerts="+*siteAlerts)
 	for i, plan := range truthPlans {
 		if i > 0 && !*truthAll {
@@ -116,7 +115,7 @@ var truthEvents = map[string]func(*truthSite){
 	"applications-die": func(s *truthSite) {
 		for _, h := range s.someHosts() {
 			s.note("the application of %s dies", h.Name)
-			h.stopApplication()
+			h.set(s.t, testsite.Dead)
 		}
 	},
 	"proxy-crashes": func(s *truthSite) {
@@ -152,7 +151,7 @@ func pickSome[T any](r *rand.Rand, all []T, count int) (some []T) {
 
 func (s *truthSite) anyBalancer() *truthBalancer { return pickSome(s.rand, s.balancers, 1)[0] }
 
-func (s *truthSite) anyService() string { return pickSome(s.rand, s.hosts, 1)[0].service }
+func (s *truthSite) anyService() string { return pickSome(s.rand, s.hosts, 1)[0].Service }
 
 func (s *truthSite) someNodes() []*truthMachine {
 	return pickSome(s.rand, s.nodes, 1+s.rand.IntN(len(s.nodes)))
@@ -168,7 +167,7 @@ func (s *truthSite) someHosts() []*truthHost {
 const unknownKey = "retyr: true"
 
 func (s *truthSite) wrongPrefix() string {
-	return "services: {" + s.hosts[0].service + ": {prefix: /services/typo}}"
+	return "services: {" + s.hosts[0].Service + ": {prefix: /services/typo}}"
 }
 
 func (s *truthSite) mistype(settings string) *truthBalancer {
@@ -225,7 +224,7 @@ func (s *truthSite) deploy() {
 	h.drainedAt = nil
 	confirmed := s.confirms("undrain", h.Key)
 	for _, v := range s.visit() {
-		if slices.Contains(confirmed, v.balancer) && s.serviceOf(v) == h.service && v.counted[h] == 0 {
+		if slices.Contains(confirmed, v.balancer) && s.serviceOf(v) == h.Service && v.counted[h] == 0 {
 			s.t.Errorf("UNTRUE: undrain --wait has succeeded, but %s gets no request: %v", h.Name, v)
 		}
 	}

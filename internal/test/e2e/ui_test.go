@@ -35,7 +35,7 @@ func startUI(t *testing.T, cmd *exec.Cmd) string {
 func TestUI(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{Nodes: 2})
-	administer(t, s, "set /creds/db hunter2")
+	s.run(t, "set /creds/db hunter2")
 	ofAdmin := startUI(t, s.Nodes[0].Command(t.Context(), "ui"))
 	if got := nodetest.Answer(t, http.MethodGet, ofAdmin+"/host?key=/creds/db", ""); !strings.Contains(got, "Host not found") {
 		t.Errorf("a secret has a page:\n%s", got)
@@ -72,9 +72,9 @@ func TestUI(t *testing.T) {
 		})
 	}
 	serving.Kill()
-	administer(t, s, "set /services/web/later 127.0.0.1:1")
+	s.run(t, "set /services/web/later 127.0.0.1:1")
 	await(">later<")
-	administer(t, s, "token revoke "+token.ID)
+	s.run(t, "token revoke "+token.ID)
 	await("was revoked")
 	if code, out := outcome(onLaptop()); code != 4 || !strings.Contains(out, "registry token create") {
 		t.Errorf("with a revoked token, it exits with %d:\n%s", code, out)

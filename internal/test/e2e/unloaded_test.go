@@ -2,31 +2,11 @@ package e2e
 
 import (
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"rollcall/internal/test/testenv"
 	"rollcall/internal/test/testsite"
 )
-
-// expectExit runs an administrator's command, which must end with a code and say something.
-func (s *joinedSite) expectExit(t *testing.T, want int, says string, args ...string) {
-	t.Helper()
-	code, out := outcome(s.Command(t.Context(), args...))
-	if code != want || !strings.Contains(out, says) {
-		t.Errorf("%v exits with %d, want %d and %q:\n%s", args, code, want, says, out)
-	}
-}
-
-// awaitExit repeats a command until it ends with a code and says something.
-func (s *joinedSite) awaitExit(t *testing.T, want int, says string, args ...string) {
-	t.Helper()
-	pollSlowly(t, time.Minute, strings.Join(args, " ")+" says "+says, func() bool {
-		code, out := outcome(s.Command(t.Context(), args...))
-		return code == want && strings.Contains(out, says)
-	})
-}
 
 // Configuration management brings back the operator's own list of hosts during a deploy. lbsync has only the capabilities of its unit.
 func TestNoWaitSucceedsWithoutOurFile(t *testing.T) {
@@ -36,17 +16,17 @@ func TestNoWaitSucceedsWithoutOurFile(t *testing.T) {
 	for says, balancer := range balancers {
 		t.Run(balancer.Name, func(t *testing.T) {
 			runsLight(t)
-			s := newJoinedSite(t)
+			s := startSite(t, twoServices)
 			drained := s.addHost(t, defaultService, "")
 			listed := s.addHost(t, defaultService, "")
-			b := s.addBalancer(t, balancer, "").balancer
+			b := s.addBalancer(t, balancer)
 			b.Lbsync.Kill()
 			b.Lbsync.Args = slices.Insert(b.Lbsync.Args, 0, testenv.Program(t, "setpriv"), "--bounding-set=-sys_ptrace")
 			must(t, b.Lbsync.Start())
 			s.awaitPages(t, drained, listed)
 			s.awaitExit(t, 0, "", "drain", drained.Key, "--wait=1m")
 
-			restore := runWithoutPools(t, b, balancer.Nginx, listed.addr)
+			restore := runWithoutPools(t, b, balancer.Nginx, listed.Addr())
 			s.awaitExit(t, 7, says, "status")
 			s.expectExit(t, 7, says, "undrain", drained.Key, "--wait=2s")
 			s.expectExit(t, 7, says, "applied", drained.Key, "--timeout=1s")

@@ -1,34 +1,38 @@
 package e2e
 
-import "testing"
+import (
+	"testing"
+
+	"rollcall/internal/test/testsite"
+)
 
 // Hosts pass their own checks, and refuse nginx, as behind a firewall.
 func TestNginxReachesNoHost(t *testing.T) {
 	runsLight(t)
-	s := newJoinedSite(t)
-	localCheck := "check: tcp://" + newSharedHost(t, 9).addr
+	s := startSite(t, twoServices)
+	localCheck := "check: tcp://" + startNumbered(t, 9, "").Addr()
 	first := s.addHost(t, defaultService, localCheck)
 	second := s.addHost(t, defaultService, localCheck)
-	nginx := s.addBalancer(t, withNginx, "")
+	nginx := s.addBalancer(t, withNginx)
 	s.awaitPages(t, first, second)
 
-	first.set(t, hostDead)
+	first.set(t, testsite.Dead)
 	s.awaitExit(t, 3, "cannot connect", "status")
 	s.awaitPages(t, second)
 	s.expectExit(t, 5, "cannot connect to it", "applied", first.Key, "--healthy", "--timeout=2s")
 	s.expectExit(t, 5, "", "drain", second.Key, "--min-healthy=1", "--wait=2s")
 
-	second.set(t, hostDead)
+	second.set(t, testsite.Dead)
 	s.awaitExit(t, 8, "no host accepts connections", "status")
 	// The probes may be wrong, so they must not let a deploy drain all hosts.
 	s.expectExit(t, 5, "", "drain", second.Key, "--min-healthy=1", "--wait=2s")
 
-	first.set(t, hostHealthy)
+	first.set(t, testsite.Healthy)
 	s.mustRun(t, "applied", first.Key, "--healthy")
 	s.awaitExit(t, 3, second.Key, "status")
 	s.awaitPages(t, first)
 
-	must(t, nginx.balancer.Configure("services: {"+defaultService+": {probe: none}}"))
-	nginx.balancer.Lbsync.Reload()
+	must(t, nginx.Configure("services: {"+defaultService+": {probe: none}}"))
+	nginx.Lbsync.Reload()
 	s.mustRun(t, "applied", second.Key, "--healthy")
 }

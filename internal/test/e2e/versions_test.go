@@ -12,7 +12,7 @@ import (
 func TestEachDaemonReportsItsVersion(t *testing.T) {
 	runsLight(t)
 	s := startSite(t, testsite.Options{})
-	startBalancerOf(t, s)
+	s.addBalancer(t, withHAProxy)
 	h, err := s.JoinHost(t.Context(), testsite.HostOptions{Name: "fe1", Address: "127.0.0.1:" + lbtest.FreePort(t)})
 	must(t, err)
 	must(t, h.Agent.Start())

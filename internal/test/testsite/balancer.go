@@ -3,6 +3,8 @@ package testsite
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"os"
 	"strings"
 
@@ -145,4 +147,24 @@ func (b *Balancer) Start(ctx context.Context) error {
 		return err
 	}
 	return b.Lbsync.Start()
+}
+
+// AwaitReady returns when lbsync is ready.
+func (b *Balancer) AwaitReady(ctx context.Context) error {
+	return await(ctx, b.Lbsync, func() error { return checkReady(ctx, nil, "http://"+b.Status) })
+}
+
+// Kill ends lbsync and the load balancer, and returns when the port is closed. A worker can outlive its master, and would be taken for the
+// next load balancer.
+func (b *Balancer) Kill(ctx context.Context) error {
+	b.Lbsync.Kill()
+	b.Proxy.Kill()
+	isHopeless := func() bool { return false }
+	return repeat(ctx, isHopeless, func() error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", b.bind)
+		if err != nil {
+			return ctx.Err()
+		}
+		return errors.Join(fmt.Errorf("the port of %s is still open", b.Name), conn.Close())
+	})
 }

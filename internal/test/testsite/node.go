@@ -2,6 +2,7 @@ package testsite
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -51,20 +52,22 @@ func (s *Site) addNode(ctx context.Context) error {
 
 // AwaitReady returns when the node serves.
 func (n *Node) AwaitReady(ctx context.Context) error {
-	transport := &http.Transport{TLSClientConfig: n.site.TLS.Clone(), DisableKeepAlives: true}
-	return await(ctx, n.Service, func() error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL+"/readyz", http.NoBody)
-		if err != nil {
-			return err
-		}
-		resp, err := transport.RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			return errors.New(resp.Status)
-		}
-		return nil
-	})
+	return await(ctx, n.Service, func() error { return checkReady(ctx, n.site.TLS, n.URL) })
+}
+
+func checkReady(ctx context.Context, config *tls.Config, url string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/readyz", http.NoBody)
+	if err != nil {
+		return err
+	}
+	transport := &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
+	}
+	return nil
 }

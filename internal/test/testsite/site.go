@@ -1,4 +1,5 @@
-// Package testsite runs a cluster with load balancers and hosts on the loopback, for tests and benchmarks.
+// Package testsite is the kit for tests and benchmarks with real programs: a cluster on the loopback ([Site]), load balancers ([Balancer]),
+// an application for its hosts ([App]), and [Visitors].
 //
 // Its files are those of the quick start: it runs "registry init" and "registry join" with a root directory for each machine, and starts the
 // commands that they print. So it works with any build of the program. The set-up by hand is a variant.

@@ -1,4 +1,4 @@
-package e2e
+package testsite
 
 import (
 	"context"
@@ -7,16 +7,15 @@ import (
 	"rollcall/internal/base/sleep"
 )
 
-const workersPerHost = 4
-
 // A workerPool is the workers of an application server. Pages and health checks wait for one in the order of their arrival, and keep their
-// place when the client gives up.
+// place when the client gives up. A pool without capacity has no limit.
 type workerPool chan struct{}
-
-func newWorkerPool() workerPool { return make(workerPool, workersPerHost) }
 
 // take waits for a free worker.
 func (p workerPool) take() (release func()) {
+	if cap(p) == 0 {
+		return func() {}
+	}
 	p <- struct{}{}
 	return func() { <-p }
 }
