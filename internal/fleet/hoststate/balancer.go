@@ -36,6 +36,8 @@ type Balancer struct {
 	Key string
 	// Traffic is what it has counted for the service. It has no verdict if that is not known.
 	Traffic traffic.Service
+	// Newer are the changes that it keeps although the registry lacks them.
+	Newer []reports.Change
 
 	blind     Verdict // for all hosts, if there is no usable report
 	byKey     map[string][]reports.Host

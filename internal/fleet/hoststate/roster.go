@@ -71,5 +71,12 @@ func (r *Roster) Complete(prefix string, reporting []Balancer) []Balancer {
 			all = append(all, b)
 		}
 	}
+	for _, e := range *r {
+		for i := range all {
+			if len(e.Newer) > 0 && all[i].Label == e.Label() {
+				all[i].Newer = e.Newer
+			}
+		}
+	}
 	return all
 }

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,14 +26,19 @@ func (s Source) Kept(ctx context.Context) (map[string]reports.Change, error) {
 	return kept, err
 }
 
-// withKeptMarks returns the files of [drain.Dir] with the changes that all load balancers keep, because those decide who gets requests.
-func withKeptMarks(files []File, roster hoststate.Roster) []File {
-	if len(roster) == 0 {
+// withKeptMarks returns the files of [drain.Dir] with the changes that all of some load balancers keep. Those decide who gets requests.
+func withKeptMarks(files []File, balancers []hoststate.Balancer) []File {
+	if len(balancers) == 0 || len(balancers[0].Newer) == 0 {
 		return files
 	}
-	for _, c := range roster[0].Newer {
-		isLacking := func(e hoststate.Enrolled) bool { return !slices.ContainsFunc(e.Newer, c.SaysSame) }
-		if !strings.HasPrefix(c.Key, drain.Dir+"/") || slices.ContainsFunc(roster, isLacking) {
+	kept := map[string][]reports.Change{} // A load balancer appears once for each service.
+	for i := range balancers {
+		kept[balancers[i].Label] = balancers[i].Newer
+	}
+	all := slices.Collect(maps.Values(kept))
+	for _, c := range balancers[0].Newer {
+		isLacking := func(changes []reports.Change) bool { return !slices.ContainsFunc(changes, c.SaysSame) }
+		if !strings.HasPrefix(c.Key, drain.Dir+"/") || slices.ContainsFunc(all, isLacking) {
 			continue
 		}
 		files = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Key == c.Key })

@@ -180,7 +180,7 @@ func (s Source) assemble(ctx context.Context, snap *Snapshot, prefixes []string,
 	for _, f := range files {
 		all.above(f.Key, func(one *Service, name string) { one.Entries[name] = f.Entry })
 	}
-	err := s.addMarks(ctx, snap, all, r != nil)
+	err := s.addMarks(ctx, snap, all, balancers, r != nil)
 	if err == nil && r != nil {
 		err = s.AddTraffic(ctx, snap)
 	}
@@ -207,7 +207,7 @@ func (all services) above(key string, visit func(one *Service, name string)) {
 }
 
 // addMarks fails for a caller who may not read them, unless the snapshot is only shown.
-func (s Source) addMarks(ctx context.Context, snap *Snapshot, all services, isShown bool) error {
+func (s Source) addMarks(ctx context.Context, snap *Snapshot, all services, balancers []hoststate.Balancer, isShown bool) error {
 	read := s.tree
 	if isShown {
 		read = s.treeIfAllowed
@@ -217,7 +217,7 @@ func (s Source) addMarks(ctx context.Context, snap *Snapshot, all services, isSh
 	for _, one := range all {
 		one.Marks = snap.Marks
 	}
-	for _, f := range withKeptMarks(l.files, snap.Roster) {
+	for _, f := range withKeptMarks(l.files, balancers) {
 		key := strings.TrimPrefix(f.Key, drain.Dir)
 		snap.Marks[key] = f.Value
 		all.above(key, func(one *Service, name string) { one.Drained = append(one.Drained, name) })
