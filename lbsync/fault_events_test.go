@@ -58,6 +58,7 @@ func (r *rig) deleteHost(h int) { r.registry.Delete("/a", fmt.Sprintf("fe%d", h)
 // was missed are held, in this test only for a moment.
 func TestChaosConverges(t *testing.T) {
 	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 0))
 	synctest.Test(t, func(t *testing.T) {
 		damping, hold := false, config.Duration(100*time.Millisecond)
 		r := newRig(t, "a")
@@ -66,7 +67,7 @@ func TestChaosConverges(t *testing.T) {
 		r.setHost(250)
 		for range 15 {
 			for range 40 {
-				h := 1 + rand.N(10)
+				h := 1 + random.IntN(10)
 				i := slices.Index(there, h)
 				if i < 0 {
 					r.setHost(h)

@@ -55,24 +55,25 @@ func TestStateRoundTrip(t *testing.T) {
 
 // Whatever it has encoded before, the encoder writes what package json writes.
 func TestPoolEncoder(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	var e poolEncoder
 	services := map[string]SavedPool{}
 	for range 2000 {
-		name := []string{"a", "b", "a<remote>", `"`}[rand.N(4)]
+		name := []string{"a", "b", "a<remote>", `"`}[random.IntN(4)]
 		saved := services[name]
-		switch rand.N(4) {
+		switch random.IntN(4) {
 		case 0:
-			saved.Index = rand.Uint64()
+			saved.Index = random.Uint64()
 		case 1:
-			saved.Hosts = saved.Hosts[:rand.N(len(saved.Hosts)+1)]
+			saved.Hosts = saved.Hosts[:random.IntN(len(saved.Hosts)+1)]
 		default:
-			s := pool.Server{Addr: netip.MustParseAddrPort("10.0.1.1:80"), State: pool.Up, Weight: 1 + rand.N(3)}
-			saved.Hosts = append(slices.Clone(saved.Hosts[rand.N(len(saved.Hosts)+1):]), pool.Member{Key: "fe1", Server: s})
+			s := pool.Server{Addr: netip.MustParseAddrPort("10.0.1.1:80"), State: pool.Up, Weight: 1 + random.IntN(3)}
+			saved.Hosts = append(slices.Clone(saved.Hosts[random.IntN(len(saved.Hosts)+1):]), pool.Member{Key: "fe1", Server: s})
 		}
-		if services[name] = saved; rand.N(5) == 0 {
+		if services[name] = saved; random.IntN(5) == 0 {
 			delete(services, name)
 		}
-		if rand.N(4) == 0 { // Several changes come together.
+		if random.IntN(4) == 0 { // Several changes come together.
 			continue
 		}
 		form := savedForm{Services: map[string]savedPoolForm{}}

@@ -11,14 +11,15 @@ import (
 
 // The entries do not depend on the previous ones, which stay as they are. Equal ones are not copied.
 func TestEntriesReusePrevious(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	var previous []pool.Member
 	for range 2000 {
 		var s Snapshot
 		var want []pool.Member
-		for port := range uint16(rand.N(5)) {
-			server := pool.Server{Addr: netip.AddrPortFrom(netip.IPv6Loopback(), port), Weight: rand.N(6) / 5}
+		for port := range uint16(random.IntN(5)) {
+			server := pool.Server{Addr: netip.AddrPortFrom(netip.IPv6Loopback(), port), Weight: random.IntN(6) / 5}
 			s.Pool.Servers = append(s.Pool.Servers, server)
-			if key := []string{"", "a", "a", "a", "a", "b"}[rand.N(6)]; key != "" {
+			if key := []string{"", "a", "a", "a", "a", "b"}[random.IntN(6)]; key != "" {
 				s.Refs, want = append(s.Refs, Ref{Addr: server.Addr, Key: key}), append(want, pool.Member{Key: key, Server: server})
 			}
 		}

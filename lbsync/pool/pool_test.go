@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"testing"
@@ -86,7 +85,7 @@ func TestCandidatesLaws(t *testing.T) {
 		r := Parser{Port: 80}
 		want, _ := r.Parse(entries)
 		entries = append(entries, Entry{Key: "bad", Value: rapid.StringMatching(`[ -/;-~]{0,20}`).Draw(t, "bad")})
-		rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
+		entries = rapid.Permutation(entries).Draw(t, "order")
 		got, rejected := r.Parse(entries)
 		if !slices.Equal(got, want) {
 			t.Fatalf("got %+v, want %+v", got, want)

@@ -72,10 +72,11 @@ func smallAddr(n int) netip.AddrPort {
 
 // The index finds what a search through all servers finds, in the same order.
 func TestAddressIndex(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	for size := range 100 {
 		all := make([]Server, size)
 		for i := range all {
-			all[i] = Server{Addr: smallAddr(rand.N(size)), Sessions: i}
+			all[i] = Server{Addr: smallAddr(random.IntN(size)), Sessions: i}
 		}
 		index := indexByAddress(all)
 		var found []*Server
@@ -90,11 +91,12 @@ func TestAddressIndex(t *testing.T) {
 
 // Each service gets its hosts in their order, however they are mixed with others.
 func TestByService(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	names := []string{"a", "b", "c", "removed"}
 	for range 500 {
-		all := make([]Host, rand.N(8))
+		all := make([]Host, random.IntN(8))
 		for i := range all {
-			all[i] = Host{Service: names[rand.N(4)], Sessions: i}
+			all[i] = Host{Service: names[random.IntN(4)], Sessions: i}
 		}
 		before := slices.Clone(all)
 		for i, got := range byService(all, 3, func(i int) string { return names[i] }) {
@@ -108,14 +110,15 @@ func TestByService(t *testing.T) {
 
 // Nothing of an earlier result shows in the one that overwrites it.
 func TestReportInto(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	var reused []reports.Report
 	for range 500 {
-		services := []string{"a", "b", "c"}[:2+rand.N(2)]
-		view := View{Refs: make([]follow.Refs, len(services)), Confirmed: [][]string{{"id"}}[:rand.N(2)]}
-		for n := range rand.N(8) {
+		services := []string{"a", "b", "c"}[:2+random.IntN(2)]
+		view := View{Refs: make([]follow.Refs, len(services)), Confirmed: [][]string{{"id"}}[:random.IntN(2)]}
+		for n := range random.IntN(8) {
 			view.Hosts = append(view.Hosts, Host{
-				Service: services[rand.N(len(services))], Addr: smallAddr(n), State: []pool.State{pool.Up, pool.Drain, ""}[rand.N(3)],
-				Health: []string{"up", "down", "unknown"}[rand.N(3)], Role: Role{Backup: rand.N(2) == 0, Unchecked: rand.N(4) == 0},
+				Service: services[random.IntN(len(services))], Addr: smallAddr(n), State: []pool.State{pool.Up, pool.Drain, ""}[random.IntN(3)],
+				Health: []string{"up", "down", "unknown"}[random.IntN(3)], Role: Role{Backup: random.IntN(2) == 0, Unchecked: random.IntN(4) == 0},
 			})
 		}
 		reused = view.ReportInto(reused, services)

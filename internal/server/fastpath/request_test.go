@@ -3,6 +3,7 @@ package fastpath
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"flag"
 	"io"
 	"maps"
@@ -73,7 +74,10 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) { checkRequest(t, b) })
 }
 
-var cases = flag.Int("fastpath.cases", 50_000, "how many requests TestRequests makes up")
+var (
+	cases    = flag.Int("fastpath.cases", 50_000, "how many requests TestRequests makes up")
+	seedFlag = flag.Uint64("fastpath.seed", 1, "their seed; 0 picks a new one")
+)
 
 // Requests that are put together of what clients send, and of what attackers send, are what net/http makes of them.
 func TestRequests(t *testing.T) {
@@ -81,7 +85,7 @@ func TestRequests(t *testing.T) {
 	if !checkRequest(t, []byte(heartbeat)) {
 		t.Error("a heartbeat is not plain")
 	}
-	seed := rand.Uint64()
+	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("seed %d", seed)
 	g, plain := newGenerator(seed), 0
 	for range *cases {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,6 +57,7 @@ func (f *fleet) byMessagesOnBadDay(t *testing.T) registerFunc {
 		}
 		lbtest.Eventually(t, 2*time.Minute, id+" "+transition, func() bool { return !aws.Waits(token) })
 	}
+	var ended atomic.Int64
 	return func(t *testing.T, name string, h *host) (end func()) {
 		t.Helper()
 		awaitWarm(h)
@@ -71,7 +73,7 @@ func (f *fleet) byMessagesOnBadDay(t *testing.T) registerFunc {
 		transit(name, "LAUNCHING", "AutoScalingGroup")
 		return func() {
 			defer switchOff()
-			switch rand.N(3) {
+			switch ended.Add(1) % 3 {
 			case 0:
 				aws.SetMember(name, "ReplacingRootVolume:Wait")
 				transit(name, "TERMINATING", "AutoScalingGroup")

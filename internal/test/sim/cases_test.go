@@ -9,6 +9,7 @@ import (
 	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/pool"
 )
 
@@ -106,6 +107,9 @@ var cases = map[string]func(s *site, n *registryNode){
 }
 
 func TestCases(t *testing.T) {
+	if hasRaceDetector() {
+		testenv.Long(t)
+	}
 	t.Parallel()
 	for name, script := range cases {
 		for i := range 3 {

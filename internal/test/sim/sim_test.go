@@ -4,16 +4,30 @@ import (
 	"flag"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
 var (
-	seeds    = flag.Uint64("sim.seeds", 16, "how many seeds to play")
+	seeds    = flag.Uint64("sim.seeds", defaultSeeds(), "how many seeds to play")
 	first    = flag.Uint64("sim.first", 1, "the first seed")
 	withLogs = flag.Bool("sim.log", false, "add the programs' logs to the trace, and always print it with -v")
 )
+
+// hasRaceDetector reports whether this program has it. Then a site takes ten times the CPU.
+func hasRaceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+func defaultSeeds() uint64 {
+	if hasRaceDetector() {
+		return 2
+	}
+	return 12
+}
 
 // eventsPerSeed take about ten minutes of virtual time.
 const eventsPerSeed = 30

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	seedFlag      = flag.Uint64("difftest.seed", 0, "replay the random sequence of this seed; 0 takes seeds from the clock")
+	seedFlag      = flag.Uint64("difftest.seed", 1, "seed of the first sequence; 0 takes one from the clock")
 	sequencesFlag = flag.Int("difftest.sequences", 15, "how many random sequences to run")
 )
 
@@ -26,12 +26,12 @@ const sequenceLength = 60
 // TestRandom runs random sequences on etcd and on both kinds of Rollcall, with streams beside, and reads the history at the end.
 func TestRandom(t *testing.T) {
 	t.Parallel()
-	seed, count := *seedFlag, 1
+	seed := *seedFlag
 	if seed == 0 {
-		seed, count = uint64(time.Now().UnixNano()), *sequencesFlag
+		seed = uint64(time.Now().UnixNano())
 	}
 	etcd := StartEtcd(t)
-	for i := range uint64(count) {
+	for i := range uint64(*sequencesFlag) {
 		steps := sequence(seed + i)
 		problem := runSequence(t, etcd, steps)
 		if problem == nil {
