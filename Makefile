@@ -1,7 +1,7 @@
 # Rollcall. The two commands to start with:
 #
 #   make run     build the registry and run a demo on this machine
-#   make test    run the tests; continuous integration adds the slowest ones and the linters of `make check`
+#   make test    run the quick tests; continuous integration adds `make test-slow` and the linters of `make check`
 #
 # Both need only Go, make and git. They install other dependencies from Debian packages and pinned
 # Go modules, and helm with micromamba if that is there. `make help` lists the rest.
@@ -9,22 +9,19 @@
 GO ?= go
 export GO
 
-# Flags of `make test`. Most tests wait, so more of them run side by side than there are cores.
+# Flags of `make test` and `make test-slow`. Most tests wait, so more of them run side by side than there are cores.
 TESTFLAGS ?= -parallel 8
 
-# The end-to-end tests that `make test` leaves to continuous integration and `make flaky`: the short runs of long suites, and those that boot
-# machines, except for the quick start. `make test SKIP=` runs them too.
-SKIP = Test.*AtRandom TestTrouble TestRoutesUnderLoad TestKills TestFleet TestApps \
-	TestHTTPS TestBootAndShutdown TestJoinInWarmPool TestSetUpByHand TestSecureOpenCluster TestSecretsAndRestore \
-	TestConnectExistingHAProxy TestPrometheusOnJoinedCluster
+# The end-to-end tests of `make test`: the quick start, and its cluster with the real HAProxy and nginx. `make test-slow` has the others.
+QUICK := TestQuickstart TestReadme TestOneAnswer TestRoutesWorkWhenReady TestRollingDeploy TestRestoreKeepsSiteUp
 
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
 
-# How many runs `make sim` makes of a cluster and of a whole site, and the seed of the first.
+# How many runs `make sim` makes of a cluster and of a whole site, and the seed of the first; default: a new one.
 SIM_SEEDS  ?= 5000
 SITE_SEEDS ?= 2000
-SIM_FIRST  ?= 1
+SIM_FIRST  ?= $(shell date +%s)
 
 # Rounds in each cluster of `make kills`, and their seed; 0 is a new one.
 KILLS      ?= 200
@@ -144,9 +141,13 @@ build: ## Build bin/registry.
 
 RUN_TESTS = $(TEST_ENV) TEST_REGISTRY=$(CURDIR)/.cache/registry TESTFLAGS='$(TESTFLAGS)'
 
-test: test-setup ## Install test dependencies and run the tests; make test SKIP= adds the slowest ones.
-	@echo "==> go test$(if $(SKIP), without the slowest end-to-end tests; make test SKIP= runs all)"
-	@$(RUN_TESTS) .ci/test all $(SKIP:%='%')
+test: test-setup ## Install test dependencies, and run the short tests of all packages, the simulation and the quick start.
+	@echo "==> go test -short, and the quick start"
+	@$(RUN_TESTS) .ci/test quick $(QUICK)
+
+test-slow: test-setup ## Run the tests that make test leaves out.
+	@echo "==> go test, the slow tests"
+	@$(RUN_TESTS) .ci/test slow $(QUICK)
 
 test-race: test-setup ## Run all tests with the race detector: make test-race PACKAGES=./lbsync/....
 	@echo "==> go test -race"
@@ -156,7 +157,7 @@ flaky: test-setup ## Repeat the tests and count flaky ones: make flaky FLAKY=20 
 	@$(RUN_TESTS) .ci/flaky $(FLAKY) $(if $(PACKAGES),plain $(PACKAGES),all)
 
 # The program compiles while the tools download.
-.PHONY: test-race test-setup test-tools .cache/registry
+.PHONY: test-slow test-race test-setup test-tools .cache/registry
 test-setup:
 	@$(MAKE) --no-print-directory -j3 .cache/registry test-tools chart-tools
 
@@ -269,10 +270,11 @@ sim: ## Simulate whole sites, and clusters with packet loss: make sim SITE_SEEDS
 	@$(TEST_GO) test -run '^TestManyNodes$$' -count=1 -timeout=1h ./gossip -gossip.nodes=200
 
 .PHONY: test-random
-test-random: ## Compare many random requests with etcd and with net/http; make test runs a few.
+test-random: ## Compare many random requests with etcd and with net/http, and check properties with new seeds.
 	@.ci/install-tools etcd
-	@$(GO) test -run '^TestRandom$$' -count=1 -timeout=1h ./registry/httpapi/difftest -difftest.sequences=1000
-	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/server/fastpath -fastpath.cases=2000000
+	@$(GO) test -run '^TestRandom$$' -count=1 -timeout=1h ./registry/httpapi/difftest -difftest.sequences=1000 -difftest.seed=0
+	@$(GO) test -run '^TestRequests$$' -count=1 ./internal/server/fastpath -fastpath.cases=2000000 -fastpath.seed=0
+	@$(GO) test -short -count=1 $$(git grep -l pgregory.net/rapid -- '*_test.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
 
 kills: ## Kill nodes under load and check that no acknowledged write is lost: make kills KILLS=200.
 	@$(RACE_GO) test -race -run '^TestKills$$' -count=1 -v -timeout=2h ./internal/test/e2e -kill.rounds=$(KILLS) -seed=$(KILLS_SEED)
