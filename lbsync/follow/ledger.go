@@ -59,7 +59,8 @@ func (o Options) newLedger(dir, path string, rules ledgerRules) *ledger {
 	if !isRemote {
 		return nil
 	}
-	l := &ledger{ledgerRules: rules, dir: dir, endpoints: source.client.Endpoints(), path: path, log: o.Logger, changed: make(chan struct{}, 1)}
+	l := &ledger{ledgerRules: rules, dir: dir, endpoints: source.client.Endpoints(), path: path, log: o.Logger}
+	l.changed = make(chan struct{}, 1)
 	l.record = record{Endpoints: l.endpoints, Facts: map[string]fact{}}
 	l.load()
 	return l

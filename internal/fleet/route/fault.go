@@ -47,7 +47,7 @@ var sentences = map[Reason]string{
 	ServiceDenied:  "routes in lbsync.yaml does not allow service %s for this name",
 	HostDenied:     `routes in lbsync.yaml does not allow hosts of %s to create this route; add a rule with from_hosts, or use "registry route set"`,
 	UnknownService: "the load balancer has no HTTP service %s",
-	NotInRegistry:  `kept although the registry no longer has it, or has an older one; restore it with "registry route set", or run "registry route rm"`,
+	NotInRegistry:  `kept although the registry no longer has it; restore it with "registry route set", or run "registry route rm"`,
 	NoHealthyHost:  "service %s has no healthy host",
 	NotChecked:     "no host of service %s has passed a check yet",
 	AwaitsHost:     "it takes effect once the load balancer has checked a host of service %s",

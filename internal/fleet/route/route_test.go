@@ -164,7 +164,7 @@ func TestResolve(t *testing.T) {
 		{what: "a host against a host", previous: "# lbsync route from a host: a blue\n", host: "green", want: "# lbsync route from a host: a blue\n", reason: NotInRegistry},
 		{what: "a restored route", operator: "blue", undeleted: true, want: before},
 		{what: "a restored route to a service that has ended", operator: "dead", undeleted: true, reason: AwaitsHost},
-		{what: "a restored route in use", previous: "# lbsync route a dead\n", operator: "dead", undeleted: true, want: "# lbsync route a dead\n"},
+		{what: "restored, in use", previous: "# lbsync route a dead\n", operator: "dead", undeleted: true, want: "# lbsync route a dead\n"},
 		{what: "a comment of the operator's", previous: "# route a blue\n"},
 		{what: "a host with shares", host: "blue=50 green=50", reason: InvalidTarget},
 	} {

@@ -37,8 +37,8 @@ func (s *Status) addNewer() {
 	for c, names := range keepers.all {
 		what, action := s.describeChange(c)
 		if what != "" {
-			at := Some(slices.Compact(names))
-			s.add(Problem{Severity: Degraded, Kind: OfBalancer, Text: "The registry lacks a change that holds on " + at + ": " + what, Action: action})
+			problem := "The registry lacks a change that holds on " + Some(slices.Compact(names)) + ": " + what
+			s.add(Problem{Severity: Degraded, Kind: OfBalancer, Text: problem, Action: action})
 		}
 	}
 }

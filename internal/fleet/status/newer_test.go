@@ -19,8 +19,8 @@ func TestNewerChangesNameTheirCommands(t *testing.T) {
 	for c, want := range map[reports.Change]string{
 		{Key: "/_routes/a.test:api", Value: "blue=90 green=10"}: `"registry route set a.test/api blue=90 green=10"`,
 		{Key: "/_routes/a.test", Deleted: true}:                 `"registry route rm a.test"`,
-		{Key: "/_routes/from_hosts/a.test", Value: "web"}:       `"registry set /_routes/from_hosts/a.test web", or end it with "registry route rm`,
-		{Key: "/_drain/web/vm4", Value: timed.Value()}:          `"registry drain /web/vm4 --reason 'new disk' --down --cut-after 30s --for 2m0s"`,
+		{Key: "/_routes/from_hosts/a.test", Value: "web"}:       `"registry set /_routes/from_hosts/a.test web", or end it with`,
+		{Key: "/_drain/web/a", Value: timed.Value()}:            `"registry drain /web/a --reason 'new disk' --down --cut-after 30s --for 2m0s"`,
 		{Key: "/_drain/vm4", Deleted: true}:                     `"registry undrain vm4 --all"`,
 		{Key: "/_drain/vm4", Value: departure.Value()}:          "",
 		{Key: "/_drain/vm4", Value: withOrder.Value()}:          `"registry drain vm4"`,

@@ -66,7 +66,8 @@ func TestProxyIsNamed(t *testing.T) {
 	t.Parallel()
 	proxy := lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
 	log, logger := lbtest.NewLog(t)
-	s, err := newService(newSettings(), &Host{Log: logger, Transport: &http.Transport{Proxy: http.ProxyURL(&url.URL{Scheme: "http", Host: proxy})}})
+	transport := &http.Transport{Proxy: http.ProxyURL(&url.URL{Scheme: "http", Host: proxy})}
+	s, err := newService(newSettings(), &Host{Log: logger, Transport: transport})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -243,7 +243,8 @@ func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *host) {
 		if isRestarted {
 			h.SetUnready(true)
 			// HAProxy checks a drained host, and has it down at the latest before a third check.
-			for n, end := h.FailedChecks.Load()+3, time.Now().Add(answersTimeout); len(out) == 1 && h.FailedChecks.Load() < n && time.Now().Before(end); {
+			third := h.FailedChecks.Load() + 3
+			for end := time.Now().Add(answersTimeout); len(out) == 1 && h.FailedChecks.Load() < third && time.Now().Before(end); {
 				time.Sleep(10 * time.Millisecond)
 			}
 			time.AfterFunc(time.Duration(r.Int64N(int64(2*time.Second))), func() { h.SetUnready(false) })

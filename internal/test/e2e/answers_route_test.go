@@ -31,7 +31,10 @@ var routeCases = []routeCase{
 	{name: "says down", at: anyKind, make: func(s *answersSite) { s.set(`"state":"down"`) }, other: true, health: "degraded", shift: 4},
 	{name: "is terminating", at: anyKind, make: func(s *answersSite) { s.set(`"state":"drain"`) }, other: true, health: "degraded", shift: 4},
 	{name: "drained", at: anyKind, make: (*answersSite).drain, other: true, health: "degraded", shift: 4},
-	{name: "fails the check", at: withChecks, make: func(s *answersSite) { s.host.SetUnready(true) }, other: true, health: "degraded", shift: 4},
+	{
+		name: "fails the check", at: withChecks, other: true, health: "degraded", shift: 4,
+		make: func(s *answersSite) { s.host.SetUnready(true) },
+	},
 	{
 		name: "has a closed port", at: anyKind, other: true, health: "degraded", shift: 4,
 		make: func(s *answersSite) { nodetest.Set(s.t, s.Client, s.host.Key, "127.0.3.2:"+lbtest.FreePort(s.t)) },

@@ -145,7 +145,8 @@ func TestRetries(t *testing.T) {
 	hosts := startHostGroup(t)
 	s := startSite(t, testsite.Options{})
 	b := s.joinBalancer(t, withHAProxy)
-	must(t, b.Configure(`services: {web: {extra: {haproxy: "timeout server 2s\nhttp-request return status 204 if METH_TRACE\nhttp-request allow"}}}`))
+	const extra = `timeout server 2s\nhttp-request return status 204 if METH_TRACE\nhttp-request allow`
+	must(t, b.Configure(`services: {web: {extra: {haproxy: "`+extra+`"}}}`))
 	must(t, b.Configure("haproxy: [{retry: true, retry_on: null, outlier_detection: null}]"))
 	port := hosts.serveAt(t, s, b)
 	pollSlowly(t, time.Minute, "these settings replace those of the join", func() bool { return sendRequest(port, "TRACE").Result == "204 " })

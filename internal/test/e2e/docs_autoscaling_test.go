@@ -25,7 +25,8 @@ type autoscalingSite struct {
 func (s *autoscalingSite) script(words string) string {
 	blocks := append(fenced(s.t, "autoscaling.md", "sh"), fenced(s.t, "cloud-hooks.md", "sh")...)
 	block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, words) })]
-	return onNode(s.site) + "cd " + s.dir + "; export PATH=$PWD:$PATH no_proxy=127.0.0.1 " + strings.Join(s.aws.Environ(), " ") + "\n" + strings.NewReplacer(
+	setUp := "cd " + s.dir + "; export PATH=$PWD:$PATH no_proxy=127.0.0.1 " + strings.Join(s.aws.Environ(), " ") + "\n"
+	return onNode(s.site) + setUp + strings.NewReplacer(
 		"registry hooks", "exec registry hooks", "8080", s.port, "https://10.0.0.1:4001", s.Nodes[0].URL, "/etc/rollcall", s.Nodes[0].Path("etc/rollcall"),
 		"https://sqs.eu-west-1.amazonaws.com", "http://127.0.0.1",
 	).Replace(block)

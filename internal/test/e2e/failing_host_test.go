@@ -40,7 +40,8 @@ func TestRetriesHideNoHost(t *testing.T) {
 	}
 	problem := bad.Key + ": " + traffic.HostFault
 	lbtest.Eventually(t, time.Minute, "the page names the host", func() bool { return strings.Contains(s.page(t, "/ui"), problem) })
-	if code, out := s.ask(t.Context(), "status"); code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+bad.Key) {
+	code, out := s.ask(t.Context(), "status")
+	if code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+bad.Key) {
 		t.Errorf("status exits with %d:\n%s", code, out)
 	}
 

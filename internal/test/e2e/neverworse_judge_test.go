@@ -81,7 +81,8 @@ func (s *comparedSite) judge(one *side, answers map[string]testsite.Visits, d de
 		delay += overloadRecovery
 	}
 	allowed := settled - s.current.settledAfter(haproxyDetection) + delay + schedulingSlack
-	if got, want, tolerance := rollcall.Wrong(0, accepted...), static.Wrong(0, right...), int(allowed/pageGap); len(got) > len(want)+tolerance {
+	tolerance := int(allowed / pageGap)
+	if got, want := rollcall.Wrong(0, accepted...), static.Wrong(0, right...); len(got) > len(want)+tolerance {
 		return fmt.Errorf("wrong answers in all: %v, static %v, tolerance %d", got, want, tolerance)
 	}
 	if s.current.isOverload() {
@@ -109,7 +110,9 @@ func (s *comparedSite) judgeShares(one *side, rollcall, static testsite.Visits, 
 	mayGain := []string{s.keepsAllShares(), s.keepsLargerShare(one)}
 	var moved testsite.Visits
 	for i, a := range rollcall {
-		if got, want := services[a.Result], services[static[i].Result]; a.At >= settled && got != "" && want != "" && got != want && !slices.Contains(mayGain, got) {
+		got := services[a.Result]
+		want := services[static[i].Result]
+		if a.At >= settled && got != "" && want != "" && got != want && !slices.Contains(mayGain, got) {
 			moved = append(moved, a)
 		}
 	}

@@ -103,7 +103,8 @@ func TestOwnFileBesideTheOperators(t *testing.T) {
 	runsLight(t)
 	n, _ := nodetest.Run(t, node.Config{Name: "dot"})
 	pools, mine := lbtest.FreePort(t), lbtest.FreePort(t)
-	s := &ownBalancers{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t), balancer: map[string]string{"haproxy": pools}}
+	s := &ownBalancers{dir: t.TempDir(), node: n.URL(), listen: "127.0.0.1:" + lbtest.FreePort(t)}
+	s.balancer = map[string]string{"haproxy": pools}
 	s.write(t, "mine.cfg", "global\n    stats socket DIR/admin.sock mode 660 level admin\n"+
 		lbtest.HAProxyConf(mine))
 	s.write(t, "pools.cfg", "")

@@ -33,7 +33,8 @@ func staticBackend(name, check string, servers []string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// startStaticSide starts HAProxy with the timeouts of a site's, and returns its port. The text continues its frontend, and has the backends.
+// startStaticSide starts HAProxy with the timeouts of a site's, and returns its port. The text continues its frontend, and has
+// the backends.
 func startStaticSide(t *testing.T, mode, backend, text string) string {
 	t.Helper()
 	d, port := &nodetest.LbsyncDir{Path: t.TempDir()}, lbtest.FreePort(t)

@@ -83,7 +83,8 @@ func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
 	s.node = s.Nodes[0].Service
 	s.startBalancer(t, o)
 	for i := range o.hosts {
-		h, err := joinTroubleHost(t, s.site, troubleHostOptions{name: fmt.Sprint("fe", i), service: s.Services[0], byProgram: o.byProgram(i), agent: troubleAgent})
+		options := troubleHostOptions{name: fmt.Sprint("fe", i), service: s.Services[0], byProgram: o.byProgram(i), agent: troubleAgent}
+		h, err := joinTroubleHost(t, s.site, options)
 		must(t, err)
 		h.boot(t)
 		s.hosts = append(s.hosts, h)
