@@ -27,6 +27,8 @@ type state struct {
 	departure *drain.Mark
 	// isUnsure is true if the node has no mark, and may have missed one.
 	isUnsure bool
+	// isKept is true if load balancers keep this state, and the registry has an older one.
+	isKept bool
 }
 
 func parseState(value string, now time.Time) (s state) {
@@ -141,6 +143,7 @@ func readLatest(ctx context.Context, from snapshot.Source, key string) (state, *
 		s = parseState(kept.Value, time.Now())
 	}
 	s.isUnsure = old == nil
+	s.isKept = true
 	return s, old, nil
 }
 

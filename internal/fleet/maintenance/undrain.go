@@ -158,7 +158,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 	s, resp, err := update(ctx, o.Source, string(t), func(s *state) bool {
 		switch {
 		case opts.Reason != "":
-			return s.remove(hasReason(opts.Reason))
+			return s.remove(hasReason(opts.Reason)) || s.isKept // Other load balancers may follow the registry.
 		case opts.All:
 		case s.remove(o.isOwn):
 			hadOwn = true

@@ -84,6 +84,17 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
 	},
+	"a deploy ends a drain that only the registry has": func(s *site, n *registryNode) {
+		endOfDeploy := undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"})
+		s.do(drainHost(s.drained, "deploy"), n)
+		s.saveBackup()
+		s.do(endOfDeploy, n)
+		s.loseAllNodes()
+		s.do(endOfDeploy, n)
+		if _, wanted := s.readStatus(); wanted[endOfDeploy.subject] != endOfDeploy.value {
+			s.failf("the registry still has the drain")
+		}
+	},
 	"a deploy after a restore ends no other drain": func(s *site, n *registryNode) {
 		s.saveBackup()
 		s.do(drainHost(s.drained, "disk"), n)

@@ -67,7 +67,11 @@ func drainHost(h *host, reason string) command {
 
 // undrainHost takes the options apart from the wait.
 func undrainHost(h *host, opts maintenance.UndrainOptions) command {
-	return command{h.subject(), string(pool.Up), "undrain " + h.key() + " --all",
+	flag := " --all"
+	if opts.Reason != "" {
+		flag = " --reason " + opts.Reason
+	}
+	return command{h.subject(), string(pool.Up), "undrain " + h.key() + flag,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			opts.Wait = wait
 			return maintainer(from).Undrain(ctx, h.key(), opts)
