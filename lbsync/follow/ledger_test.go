@@ -460,13 +460,14 @@ func TestNewerChangesAreListed(t *testing.T) {
 	f, _ := n.follow(nil)
 	n.want(f, "a.test=green h0")
 	nodetest.WantSoon(t, n.stopFirst)
-	newer := func() (all string) {
+	newer := func() string {
+		var all []string
 		for _, c := range f.Newer() {
-			all += c.Key + "=" + c.Value + " "
+			all = append(all, c.Key+"="+c.Value)
 		}
-		return all
+		return strings.Join(all, " ")
 	}
-	nodetest.Eventually(t, "/_drain/web/h0=x /_routes/a.test=green ", newer)
+	nodetest.Eventually(t, "/_drain/web/h0=x /_routes/a.test=green", newer)
 	n.want(f, "h0")
 
 	n.set("_routes/a.test", "green", n.second)

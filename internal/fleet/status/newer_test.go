@@ -33,10 +33,11 @@ func TestNewerChangesNameTheirCommands(t *testing.T) {
 		balancers := []snapshot.Balancer{{Name: "lb1", Newer: keeps}, {Name: "lb2", Newer: keeps}, {Name: "lb3", Newer: keeps, Silent: true}}
 		s := &Status{snap: &snapshot.Snapshot{At: now, Balancers: balancers}, listed: map[string]int{}}
 		s.addNewer()
-		var got string
+		var lines []string
 		for _, p := range s.Problems {
-			got += p.Text + " -> " + p.Action
+			lines = append(lines, p.Text+" -> "+p.Action)
 		}
+		got := strings.Join(lines, "\n")
 		if !strings.Contains(got, want) || strings.Count(got, "holds on lb1, lb2:") != min(len(want), 1) {
 			t.Errorf("%+v: %s", c, got)
 		}

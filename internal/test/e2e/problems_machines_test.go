@@ -65,7 +65,7 @@ func TestReturnWithExpiredCertificate(t *testing.T) {
 	endService(t, lb.Proxy, syscall.SIGUSR1)
 	endService(t, lb.Lbsync, syscall.SIGTERM)
 	s.awaitProblem(t, 8, "balancer", "lb1 is off")
-	s.wantOutage(t, shopRoute)
+	s.wantOutage(t)
 
 	s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"})
 	s.wantNoProblem(t)

@@ -76,7 +76,7 @@ func testBlueGreen(t *testing.T, kind string) {
 			return status.isRouteOutage() && !status.hasOutageOf(s.Prefix("web"))
 		})
 		s.awaitPage(t, "outage", true)
-		s.wantOutage(t, shopRoute)
+		s.wantOutage(t)
 	})
 }
 
@@ -97,7 +97,7 @@ func testBadRelease(t *testing.T) {
 	rollback := "route set " + shopRoute + " blue"
 	t.Run("fails all requests", func(t *testing.T) {
 		status := s.awaitStatus(t, statusPatience, "an outage of the route", siteStatus.isRouteOutage)
-		if s.wantOutage(t, shopRoute); green.Visits.Load() == 0 {
+		if s.wantOutage(t); green.Visits.Load() == 0 {
 			t.Error("green has got no request")
 		}
 		for _, p := range status.Problems {
@@ -118,7 +118,7 @@ func testBadRelease(t *testing.T) {
 	t.Run("the only HAProxy dies", func(t *testing.T) {
 		s.balancers[0].Proxy.Kill()
 		s.awaitStatus(t, statusPatience, "an outage of the route", siteStatus.isRouteOutage)
-		s.wantOutage(t, shopRoute)
+		s.wantOutage(t)
 	})
 }
 

@@ -112,10 +112,10 @@ func (s *site) wantServed(t *testing.T, name string, hosts ...*host) {
 	}
 }
 
-// wantOutage fails the test unless all requests for a name fail.
-func (s *site) wantOutage(t *testing.T, name string) {
+// wantOutage fails the test unless all requests for [shopRoute] fail.
+func (s *site) wantOutage(t *testing.T) {
 	t.Helper()
-	if failed, _ := s.sample(t, name); failed < sampleSize {
+	if failed, _ := s.sample(t, shopRoute); failed < sampleSize {
 		t.Errorf("only %d of %d requests fail", failed, sampleSize)
 	}
 }

@@ -50,7 +50,7 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(setRoute(preview, "red"), n)
 		s.saveBackup()
 		for _, c := range []command{
-			setRoute(shop, "green"), removeRoute(preview), undrainHost(s.drained, maintenance.UndrainOptions{}), unsetBalance(), uploadCertificate(),
+			setRoute(shop, "green"), removePreview(), undrainHost(s.drained, maintenance.UndrainOptions{}), unsetBalance(), uploadCertificate(),
 		} {
 			s.do(c, n)
 		}
@@ -108,7 +108,7 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.do(setRoute(preview, "red"), n)
 		s.loseAllNodes()
-		s.do(removeRoute(preview), n)
+		s.do(removePreview(), n)
 		byMachine := undrainHost(s.drained, maintenance.UndrainOptions{})
 		byMachine.run = func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return maintainer(from).Undrain(ctx, s.drained.name, maintenance.UndrainOptions{Wait: wait})

@@ -219,6 +219,7 @@ func (s *site) heal() {
 	}
 	time.Sleep(settleTime - time.Since(s.repairedAt))
 	s.mayListStoppedHost = false
+	s.isPartitioned.Store(false)
 }
 
 func (s *site) others(n *registryNode) []*registryNode {

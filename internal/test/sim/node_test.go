@@ -89,6 +89,9 @@ func (n *registryNode) restore(file string) {
 // rewire makes the network match the faults of the nodes.
 func (s *site) rewire() {
 	for _, n := range s.nodes {
+		if n.isPaused || n.isCutFromPeers {
+			s.isPartitioned.Store(true)
+		}
 		for _, address := range []string{n.api(), n.gossip()} {
 			if n.isPaused {
 				s.net.Pause(address)

@@ -41,17 +41,22 @@ type command struct {
 }
 
 func setRoute(name route.Name, service string) command {
-	return command{"route " + string(name), service, "route set " + string(name) + " " + service,
+	return command{
+		"route " + string(name), service, "route set " + string(name) + " " + service,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return router(from, wait).Set(ctx, name, route.To(service), true)
-		}}
+		},
+	}
 }
 
-func removeRoute(name route.Name) command {
-	return command{"route " + string(name), none, "route rm " + string(name),
+func removePreview() command {
+	const name route.Name = preview
+	return command{
+		"route " + string(name), none, "route rm " + string(name),
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return router(from, wait).Remove(ctx, name)
-		}}
+		},
+	}
 }
 
 func router(from snapshot.Source, wait time.Duration) routing.Operator {
@@ -59,10 +64,12 @@ func router(from snapshot.Source, wait time.Duration) routing.Operator {
 }
 
 func drainHost(h *host, reason string) command {
-	return command{h.subject(), string(pool.Drain), "drain " + h.key() + " --reason " + reason,
+	return command{
+		h.subject(), string(pool.Drain), "drain " + h.key() + " --reason " + reason,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return maintainer(from).Drain(ctx, h.key(), maintenance.DrainOptions{Mark: drain.Mark{Reason: reason}, Wait: wait})
-		}}
+		},
+	}
 }
 
 // undrainHost takes the options apart from the wait.
@@ -71,11 +78,13 @@ func undrainHost(h *host, opts maintenance.UndrainOptions) command {
 	if opts.Reason != "" {
 		flag = " --reason " + opts.Reason
 	}
-	return command{h.subject(), string(pool.Up), "undrain " + h.key() + flag,
+	return command{
+		h.subject(), string(pool.Up), "undrain " + h.key() + flag,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			opts.Wait = wait
 			return maintainer(from).Undrain(ctx, h.key(), opts)
-		}}
+		},
+	}
 }
 
 func maintainer(from snapshot.Source) *maintenance.Operator {
@@ -83,17 +92,21 @@ func maintainer(from snapshot.Source) *maintenance.Operator {
 }
 
 func setBalance(method string) command {
-	return command{"balance " + tuned, method, "service set " + tuned + " --balance " + method,
+	return command{
+		"balance " + tuned, method, "service set " + tuned + " --balance " + method,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return tuner(from, wait).Set(ctx, tuned, setting.Values{setting.Balance: method})
-		}}
+		},
+	}
 }
 
 func unsetBalance() command {
-	return command{"balance " + tuned, none, "service unset " + tuned + " balance",
+	return command{
+		"balance " + tuned, none, "service unset " + tuned + " balance",
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return tuner(from, wait).Unset(ctx, tuned, []string{string(setting.Balance)})
-		}}
+		},
+	}
 }
 
 func tuner(from snapshot.Source, wait time.Duration) tuning.Operator {
@@ -106,11 +119,13 @@ func uploadCertificate() command {
 	upload := must(certifying.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM()))))
 	roots := x509.NewCertPool()
 	roots.AddCert(publicCA.Cert)
-	return command{"certificate " + shop, pair.Cert.SerialNumber.String(), "https set CHAIN KEY",
+	return command{
+		"certificate " + shop, pair.Cert.SerialNumber.String(), "https set CHAIN KEY",
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			o := certifying.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(certifying.Change) error { return nil }}
 			return o.Set(ctx, upload, roots, false)
-		}}
+		},
+	}
 }
 
 // drawCommand returns any command.
@@ -119,7 +134,7 @@ func (s *site) drawCommand() command {
 	case 0, 1, 2:
 		return setRoute(shop, pick(s, services...))
 	case 3:
-		return pick(s, setRoute(preview, pick(s, services...)), removeRoute(preview))
+		return pick(s, setRoute(preview, pick(s, services...)), removePreview())
 	case 4, 5:
 		return drainHost(s.drained, "deploy")
 	case 6, 7:

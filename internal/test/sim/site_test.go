@@ -56,6 +56,8 @@ type site struct {
 	mayListStoppedHost bool
 	// mayMissStoppedHost is true once the registry may have lost one, so that the host counts as missing.
 	mayMissStoppedHost bool
+	// isPartitioned is true from a partition or a pause until all nodes have recovered.
+	isPartitioned atomic.Bool
 }
 
 // newSite returns when all programs have started.
@@ -92,7 +94,7 @@ func newSite(t *testing.T, seed uint64) *site {
 // tempDir prefers memory, where a sync costs nothing.
 func tempDir(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "rollcall-sim")
+	dir, err := os.MkdirTemp("/dev/shm", "rollcall-sim") //nolint:usetesting // t.TempDir is on the disk.
 	if err != nil {
 		return t.TempDir()
 	}
@@ -215,14 +217,18 @@ func (s *site) addBalancer() *balancer {
 	return b
 }
 
-// serves is the value of the subject "service NAME" while a load balancer has some host for it that runs. That may be the drained one:
-// the lease of its neighbour may have run out beyond a partition, and an operator's drain is obeyed also for the last host.
+// serves is the value of the subject "service NAME" while a load balancer has some host for it that runs. That may be the drained one.
 const serves = "serves"
 
+// withServices adds the services to what a load balancer has loaded. Beyond a partition, one of two hosts may expire and leave. If the
+// operator then drains or stops the other one, lbsync has no host that it could keep.
 func (s *site) withServices(loaded map[string]string) map[string]string {
+	mayBeDrained := slices.Contains(s.promises()[s.drained.subject()], string(pool.Drain))
 	for _, h := range s.hosts {
 		state := pool.State(loaded[h.subject()])
-		if h.isServing.Load() && (state == pool.Up || state == pool.Drain && h == s.drained) {
+		isInPool := h.isServing.Load() && (state == pool.Up || state == pool.Drain && h == s.drained)
+		isTakenOut := h == s.drained && mayBeDrained || h == s.restarted && !h.isServing.Load()
+		if isInPool || isTakenOut && s.isPartitioned.Load() {
 			loaded["service "+h.service] = serves
 		}
 	}

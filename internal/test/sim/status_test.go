@@ -49,7 +49,7 @@ func (s *site) reconcile() {
 func (s *site) repeat(p status.Problem) {
 	s.notef("status: %s -> %s", p.Text, p.Action)
 	all := []command{
-		drainHost(s.drained, "deploy"), undrainHost(s.drained, maintenance.UndrainOptions{All: true}), removeRoute(preview),
+		drainHost(s.drained, "deploy"), undrainHost(s.drained, maintenance.UndrainOptions{All: true}), removePreview(),
 		setBalance(setting.LeastConn), setBalance(setting.SourceIP), unsetBalance(), uploadCertificate(),
 	}
 	for _, service := range services {

@@ -36,8 +36,10 @@ const (
 	CheckPath = "/healthz"
 	// MissingPath has the status 404.
 	MissingPath = "/missing"
-	// HostHeader and ServiceHeader of a response say who has answered.
-	HostHeader, ServiceHeader = "Answerer", "Service"
+	// HostHeader of a response has the name of the App.
+	HostHeader = "Answerer"
+	// ServiceHeader has its service.
+	ServiceHeader = "Service"
 
 	overloadWait = 4 * time.Second
 	probeAgent   = "rollcall-lbsync"

@@ -1,10 +1,8 @@
 package testsite
 
 import (
-	"context"
+	"sync"
 	"time"
-
-	"rollcall/internal/base/sleep"
 )
 
 // A workerPool is the workers of an application server. Pages and health checks wait for one in the order of their arrival, and keep their
@@ -23,15 +21,19 @@ func (p workerPool) take() (release func()) {
 // overload keeps so many slow jobs in the queue that each request waits for about the given time.
 func (p workerPool) overload(wait time.Duration) (stop func()) {
 	const job = 250 * time.Millisecond
-	ctx, cancel := context.WithCancel(context.Background())
+	stopped := make(chan struct{})
 	for range cap(p) * int(wait/job) {
 		go func() {
-			for ctx.Err() == nil {
+			for isOver := false; !isOver; {
 				release := p.take()
-				sleep.For(ctx, job)
+				select {
+				case <-time.After(job):
+				case <-stopped:
+					isOver = true
+				}
 				release()
 			}
 		}()
 	}
-	return cancel
+	return sync.OnceFunc(func() { close(stopped) })
 }
