@@ -4,7 +4,7 @@
 #   make test    run the quick tests; continuous integration adds `make test-slow` and the linters of `make check`
 #
 # Both need only Go, make and git. They install other dependencies from Debian packages and pinned
-# Go modules, and helm with micromamba if that is there. `make help` lists the rest.
+# Go modules. `make help` lists the rest.
 
 GO ?= go
 export GO
@@ -13,7 +13,7 @@ export GO
 TESTFLAGS ?= -parallel 8
 
 # The end-to-end tests of `make test`: the quick start, and its cluster with the real HAProxy and nginx. `make test-slow` has the others.
-QUICK := TestQuickstart TestReadme TestOneAnswer TestRoutesWorkWhenReady TestRollingDeploy TestRestoreKeepsSiteUp
+QUICK := TestQuickstart TestReadme TestRestoreKeepsSiteUp
 
 # Time per fuzz target in `make fuzz`.
 FUZZTIME ?= 10m
@@ -112,7 +112,9 @@ CHARTFLAGS ?=
 
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
 DJANGO_TOOLS := /usr/bin/django-admin /usr/bin/gunicorn
-TEST_TOOLS  := haproxy nginx ngx_stream_module.so keepalived redis-server etcd etcdctl promtool ip nft mkfs.ext4 cc systemd-analyze systemd-nspawn curl openssl jq chromium-headless-shell ansible-playbook pebble $(DJANGO_TOOLS)
+QUICK_TOOLS := haproxy nginx ip nft systemd-nspawn curl openssl jq
+TEST_TOOLS  := $(QUICK_TOOLS) ngx_stream_module.so keepalived redis-server etcd etcdctl promtool mkfs.ext4 cc systemd-analyze \
+	chromium-headless-shell ansible-playbook pebble $(DJANGO_TOOLS)
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx
 APP_TOOLS := haproxy nginx ip $(DJANGO_TOOLS) /usr/bin/rails /usr/bin/puma /usr/share/nodejs/express /usr/share/doc/php-fpm \
@@ -141,7 +143,8 @@ build: ## Build bin/registry.
 
 RUN_TESTS = $(TEST_ENV) TEST_REGISTRY=$(CURDIR)/.cache/registry TESTFLAGS='$(TESTFLAGS)'
 
-test: test-setup ## Install test dependencies, and run the short tests of all packages, the simulation and the quick start.
+test: ## Install test dependencies, and run the short tests of all packages, the simulation and the quick start.
+	@$(MAKE) --no-print-directory -j2 .cache/registry test-tools TEST_TOOLS='$(QUICK_TOOLS)'
 	@echo "==> go test -short, and the quick start"
 	@$(RUN_TESTS) .ci/test quick $(QUICK)
 

@@ -122,8 +122,12 @@ func TestCases(t *testing.T) {
 		testenv.Long(t)
 	}
 	t.Parallel()
+	nodes := 3
+	if testing.Short() {
+		nodes = 1
+	}
 	for name, script := range cases {
-		for i := range 3 {
+		for i := range nodes {
 			play(t, fmt.Sprint(name, "/node", 1+i), 1, func(s *site) { script(s, s.nodes[i]) })
 		}
 	}

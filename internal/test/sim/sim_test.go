@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	seeds    = flag.Uint64("sim.seeds", defaultSeeds(), "how many seeds to play")
+	seeds    = flag.Uint64("sim.seeds", 12, "how many seeds to play")
 	first    = flag.Uint64("sim.first", 1, "the first seed")
 	withLogs = flag.Bool("sim.log", false, "add the programs' logs to the trace, and always print it with -v")
 )
@@ -22,12 +22,8 @@ func hasRaceDetector() bool {
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-func defaultSeeds() uint64 {
-	if hasRaceDetector() {
-		return 2
-	}
-	return 12
-}
+// shortSeeds is how many seeds -short plays.
+const shortSeeds = 2
 
 // eventsPerSeed take about ten minutes of virtual time.
 const eventsPerSeed = 30
@@ -39,7 +35,11 @@ func TestMain(m *testing.M) {
 
 func TestSeeds(t *testing.T) {
 	t.Parallel()
-	for seed := *first; seed < *first+*seeds; seed++ {
+	count := *seeds
+	if testing.Short() {
+		count = min(count, shortSeeds)
+	}
+	for seed := *first; seed < *first+count; seed++ {
 		play(t, fmt.Sprint("seed=", seed), seed, func(s *site) {
 			for i := 0; i < eventsPerSeed && !s.t.Failed(); i++ {
 				s.drawEvent()
