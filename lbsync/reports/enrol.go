@@ -207,12 +207,12 @@ func (r *Reporter) end(ctx context.Context, m Member) error {
 
 // Leave ends the membership of the balancer with a file. Call it when Run has returned, and only if the balancer ends, too.
 func (r *Reporter) Leave(ctx context.Context, config string) {
-	m := r.members[config]
-	if m == nil && r.List != nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
+	if r.List != nil && !r.findMember(ctx, config) {
+		return
+	}
+	m := r.members[config]
 	var err error
 	if m != nil {
 		err = r.end(ctx, *m)
@@ -228,6 +228,24 @@ func (r *Reporter) Leave(ctx context.Context, config string) {
 		r.Log.Warn("failed to deregister load balancer; waits may block on it until it is forgotten",
 			"command", "registry balancers --forget "+m.Label(), "error", err)
 	}
+}
+
+// findMember reports whether the balancer with a file has a member. Before the first report, it can be that of the previous process.
+func (r *Reporter) findMember(ctx context.Context, config string) bool {
+	if r.members[config] != nil {
+		return true
+	}
+	label := r.Identities[config].Label()
+	if label == "" {
+		return false
+	}
+	enrolled, _ := r.readMembers(ctx) // A registry that does not answer cannot be told either.
+	previous, there := enrolled[label]
+	if !there || previous.InstanceID != r.InstanceID {
+		return false
+	}
+	r.members[config] = &previous
+	return true
 }
 
 // lastReports returns the reports of a balancer by their keys: the present ones, and those of removed services that have not expired.

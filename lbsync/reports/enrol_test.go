@@ -40,6 +40,13 @@ type store struct {
 
 // start is the first round of an lbsync with one balancer.
 func (s store) start(name, instanceID string, l *label) *Reporter {
+	r := s.create(name, instanceID, l)
+	renew(r)
+	return r
+}
+
+// create returns an lbsync that has not yet reported.
+func (s store) create(name, instanceID string, l *label) *Reporter {
 	time.Sleep(time.Second) // Each starts after the previous one.
 	r := &Reporter{
 		Root: "/r", Name: name, InstanceID: instanceID, Identities: map[string]Identity{"/lb.cfg": l}, Log: slog.New(slog.DiscardHandler),
@@ -57,7 +64,6 @@ func (s store) start(name, instanceID string, l *label) *Reporter {
 		},
 	}
 	r.init()
-	renew(r)
 	return r
 }
 
@@ -101,6 +107,14 @@ func TestMembership(t *testing.T) {
 			s.want()
 			s.start("lb", "", a)
 			s.want(first)
+		},
+		"an end before the first report ends the member of the previous process": func(s store, a, b *label) {
+			s.start("lb", "i-1", a)
+			*b = *a
+			s.create("lb", "i-2", b).Leave(s.t.Context(), "/lb.cfg")
+			s.want(a.text)
+			s.create("lb", "i-1", a).Leave(s.t.Context(), "/lb.cfg")
+			s.want()
 		},
 		"clones": func(s store, a, b *label) {
 			renew(s.start("lb", "", a), s.start("lb", "", b))
