@@ -426,6 +426,29 @@ func TestFailedDrainLeavesHostAsItWas(t *testing.T) {
 	})
 }
 
+// After a restore, the registry has two drains that a load balancer knows to have ended. The operator may lack access to the other's.
+func TestUndrainAfterRestoreWritesOnlyItsOwn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newNode(t), t.Context()
+		const other = "/web/fe3"
+		nodetest.Set(t, c, other, "10.0.1.1:81")
+		startBalancer(t, nil, c)
+		o := operator(c, "anna")
+		keeper := member
+		for key, reason := range map[string]string{fe1: "deploy", other: "repair"} {
+			must(t, o.Drain(ctx, key, because(reason)))
+			mark, err := c.Get(ctx, drain.Key(key), client.GetOptions{Versions: true})
+			must(t, err)
+			keeper.Newer = append(keeper.Newer, reports.Change{Key: drain.Key(key), Deleted: true, Version: mark.Node.Version})
+		}
+		nodetest.Set(t, c, keeper.Key(config.DefaultReport), keeper.Text())
+		must(t, o.Undrain(ctx, "10.0.1.1", afterDeploy))
+		wantMark(t, c, fe1, "-")
+		wantMark(t, c, other, "repair")
+	})
+}
+
 // Load balancers keep a drain that the node has missed, until they see it deleted.
 func TestUndrainAtAnOutdatedNode(t *testing.T) {
 	t.Parallel()

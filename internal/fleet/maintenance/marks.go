@@ -27,8 +27,8 @@ type state struct {
 	departure *drain.Mark
 	// isUnsure is true if the node has no mark, and may have missed one.
 	isUnsure bool
-	// isKept is true if load balancers keep this state, and the registry has an older one.
-	isKept bool
+	// stale are the drains of the registry's mark, if load balancers keep this newer state. Other load balancers still follow them.
+	stale []drain.Mark
 }
 
 func parseState(value string, now time.Time) (s state) {
@@ -55,6 +55,11 @@ func (s *state) all() []drain.Mark {
 		return s.drains
 	}
 	return append(slices.Clone(s.drains), *s.departure)
+}
+
+// isDrainedFor reports whether any load balancer may have a drain with a reason.
+func (s *state) isDrainedFor(reason string) bool {
+	return slices.ContainsFunc(slices.Concat(s.drains, s.stale), hasReason(reason))
 }
 
 // remove reports whether it has removed a drain.
@@ -138,13 +143,13 @@ func readLatest(ctx context.Context, from snapshot.Source, key string) (state, *
 			return s, nil, nil
 		}
 	}
-	s = state{}
+	var newer state
 	if !kept.Deleted {
-		s = parseState(kept.Value, time.Now())
+		newer = parseState(kept.Value, time.Now())
 	}
-	s.isUnsure = old == nil
-	s.isKept = true
-	return s, old, nil
+	newer.isUnsure = old == nil
+	newer.stale = s.drains
+	return newer, old, nil
 }
 
 // update changes the state of a key or machine by compare-and-swap, and returns the new one. change may be called several times, and

@@ -73,7 +73,10 @@ func (o *Operator) withDrain(ctx context.Context, targets []target, reason strin
 	}
 	return slices.DeleteFunc(slices.Clone(targets), func(t target) bool {
 		s, _, _ := readLatest(ctx, o.Source, string(t)) // An error comes again.
-		return len(s.all()) == 0 || reason != "" && !slices.ContainsFunc(s.drains, hasReason(reason))
+		if reason != "" {
+			return !s.isDrainedFor(reason)
+		}
+		return len(s.all()) == 0 && len(s.stale) == 0
 	})
 }
 
@@ -158,7 +161,9 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 	s, resp, err := update(ctx, o.Source, string(t), func(s *state) bool {
 		switch {
 		case opts.Reason != "":
-			return s.remove(hasReason(opts.Reason)) || s.isKept // Other load balancers may follow the registry.
+			wasDrained := s.isDrainedFor(opts.Reason)
+			s.remove(hasReason(opts.Reason))
+			return wasDrained
 		case opts.All:
 		case s.remove(o.isOwn):
 			hadOwn = true
