@@ -90,11 +90,13 @@ func TestStatusDuringRollout(t *testing.T) {
 	noError(t, preStop.Start())
 	s.awaitTransitions(t, 1)
 	noError(t, containers[0].Signal(syscall.SIGUSR1))
+	// As in HAProxy's hook. The signal must not coincide with the end of the request: a worker that gets one while it exits spins forever.
+	second := time.AfterFunc(2*time.Second, func() { _ = containers[0].Signal(syscall.SIGUSR1) })
+	defer second.Stop()
 	out, err := runRegistry(t, s.asAdmin("drain", "/services/web/slow", "--wait=3s")...)
 	if err == nil || !strings.Contains(out, balancerPodName) {
 		t.Errorf("a drain ignores the request of the stopping pod: %v: %s", err, out)
 	}
-	noError(t, containers[0].Signal(syscall.SIGUSR1)) // As in HAProxy's hook: a reload may undo the first signal.
 	finish()
 	noError(t, preStop.Wait())
 	_, err = containers[0].Wait()
