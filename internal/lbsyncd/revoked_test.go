@@ -2,6 +2,7 @@ package lbsyncd_test
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"rollcall/internal/security/pki"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
+	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -35,13 +37,25 @@ func (s *edge) awaitUnused(t *testing.T, services ...string) {
 		lbtest.Eventually(t, 30*time.Second, service+" gets no requests", func() bool {
 			return strings.HasPrefix(s.Get(t.Context(), service+".test/"), "50")
 		})
-		pools, _ := s.lbsync.Pools()
-		for _, p := range pools {
-			if p.Name == service && len(p.Servers) > 0 {
-				t.Errorf("the feeds have %v", p)
+		// A revocation drains the host, and then deletes its entry. These arrive by two watches.
+		lbtest.Eventually(t, 30*time.Second, service+" has no host in the feeds", func() bool {
+			servers := s.feedServers(service)
+			if slices.ContainsFunc(servers, func(server pool.Server) bool { return server.State != pool.Down }) {
+				t.Fatalf("the feeds send requests for %s to %v", service, servers)
 			}
+			return len(servers) == 0
+		})
+	}
+}
+
+func (s *edge) feedServers(service string) []pool.Server {
+	pools, _ := s.lbsync.Pools()
+	for _, p := range pools {
+		if p.Name == service {
+			return p.Servers
 		}
 	}
+	return nil
 }
 
 func TestRevokedLastHostGetsNoRequests(t *testing.T) {
