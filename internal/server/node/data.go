@@ -36,10 +36,17 @@ const (
 type data struct {
 	dir     string
 	indexes *disk.IndexBound
-	db      *disk.DB
+	db      journal
 	ended   *registry.Store // whose last changes are on disk; nil before
 	metrics *metrics.Disk
 	log     *slog.Logger
+}
+
+// A journal is a [disk.DB]. With that type in a field of the node, each importing package would compile Pebble's generic code again.
+type journal interface {
+	registry.Journal
+	Err() error
+	Close() error
 }
 
 // openData opens the data directory of a configuration, nil if it has none.
@@ -59,7 +66,7 @@ func openData(cfg *Config, log *slog.Logger) (_ *data, err error) {
 }
 
 // openJournal opens the journal, an empty one if all is to come from other nodes.
-func (d *data) openJournal(cfg *Config) (err error) {
+func (d *data) openJournal(cfg *Config) error {
 	if cfg.Resync || d.isResyncing() {
 		if len(cfg.Gossip.Join) == 0 {
 			return fmt.Errorf("data directory %s: an unfinished resync needs other nodes; start with --join, or restore a backup into an empty directory",
@@ -70,10 +77,12 @@ func (d *data) openJournal(cfg *Config) (err error) {
 		}
 		d.log.Warn("resyncing all data from the other nodes; this node serves requests when that is complete", "data_dir", d.dir)
 	}
-	if d.db, err = disk.Open(d.dir, disk.Options{Log: d.log, ObserveCommit: d.metrics.Observe}); err != nil {
+	db, err := disk.Open(d.dir, disk.Options{Log: d.log, ObserveCommit: d.metrics.Observe})
+	if err != nil {
 		return err
 	}
-	d.metrics.Watch(d.db.Stats)
+	d.db = db
+	d.metrics.Watch(db.Stats)
 	return nil
 }
 
