@@ -148,8 +148,7 @@ test: ## Install test dependencies, and run the short tests of all packages, the
 	@echo "==> go test -short, and the quick start"
 	@$(RUN_TESTS) .ci/test quick $(QUICK)
 
-test-slow: test ## Run make test, and then all tests that it leaves out.
-	@$(MAKE) --no-print-directory -j2 test-tools chart-tools
+test-slow: test test-setup ## Run make test, and then all tests that it leaves out.
 	@echo "==> go test, the slow tests"
 	@$(RUN_TESTS) .ci/test slow $(QUICK)
 

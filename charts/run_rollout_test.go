@@ -90,13 +90,15 @@ func TestStatusDuringRollout(t *testing.T) {
 	noError(t, preStop.Start())
 	s.awaitTransitions(t, 1)
 	noError(t, containers[0].Signal(syscall.SIGUSR1))
-	// As in HAProxy's hook. The signal must not coincide with the end of the request: a worker that gets one while it exits spins forever.
-	second := time.AfterFunc(2*time.Second, func() { _ = containers[0].Signal(syscall.SIGUSR1) })
-	defer second.Stop()
+	// As in HAProxy's hook: a reload may undo the first signal. The second must not coincide with the end of the request, because a worker
+	// that gets one while it exits can spin forever.
+	signaled := make(chan error, 1)
+	time.AfterFunc(2*time.Second, func() { signaled <- containers[0].Signal(syscall.SIGUSR1) })
 	out, err := runRegistry(t, s.asAdmin("drain", "/services/web/slow", "--wait=3s")...)
 	if err == nil || !strings.Contains(out, balancerPodName) {
 		t.Errorf("a drain ignores the request of the stopping pod: %v: %s", err, out)
 	}
+	noError(t, <-signaled)
 	finish()
 	noError(t, preStop.Wait())
 	_, err = containers[0].Wait()

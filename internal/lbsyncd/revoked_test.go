@@ -38,7 +38,7 @@ func (s *edge) awaitUnused(t *testing.T, services ...string) {
 			return strings.HasPrefix(s.Get(t.Context(), service+".test/"), "50")
 		})
 		// A revocation drains the host, and then deletes its entry. These arrive by two watches.
-		lbtest.Eventually(t, 30*time.Second, service+" has no host in the feeds", func() bool {
+		lbtest.Eventually(t, 5*time.Second, service+" has no host in the feeds", func() bool {
 			servers := s.feedServers(service)
 			if slices.ContainsFunc(servers, func(server pool.Server) bool { return server.State != pool.Down }) {
 				t.Fatalf("the feeds send requests for %s to %v", service, servers)
