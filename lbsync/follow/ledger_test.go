@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,13 +152,14 @@ func (n *twoNodes) wantHosts(f *follow.Follower, description string) {
 	})
 }
 
-// crashedData returns the data directory of a node that has just crashed. Its indexes continue half an hour ahead of the clock.
+// crashedData returns the data directory of an empty node that has just crashed. Its indexes continue half an hour ahead of the clock.
+// It has only the index bound, because the journal of a running node changes while it is copied.
 func crashedData(t *testing.T) string {
 	t.Helper()
 	running := t.TempDir()
 	nodetest.Run(t, node.Config{Name: "dot", DataDir: running})
 	crashed := t.TempDir()
-	if err := os.CopyFS(crashed, os.DirFS(running)); err != nil {
+	if err := os.Link(filepath.Join(running, "index"), filepath.Join(crashed, "index")); err != nil {
 		t.Fatal(err)
 	}
 	return crashed

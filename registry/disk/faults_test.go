@@ -192,6 +192,7 @@ func TestOpenOnAFullDisk(t *testing.T) {
 func TestSyncFails(t *testing.T) {
 	db, s, log := openSick(t, syncsFail(syscall.EIO))
 	commit(t, db, true, "k/before", "1")
+	db.pebble.TestOnlyWaitForCleaning() // The journal never closes, and is copied below.
 	s.on.Store(true)
 	done := commitLater(db, "1")
 	<-db.Failed()

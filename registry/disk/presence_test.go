@@ -37,6 +37,7 @@ func TestFilesAreGone(t *testing.T) {
 				}
 				db := mustOpen(t, dir)
 				defer db.Close()
+				db.pebble.TestOnlyWaitForCleaning() // Otherwise Pebble may delete a file while it is being copied.
 				if err := lose(dir); err != nil {
 					t.Fatal(err)
 				}
