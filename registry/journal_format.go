@@ -176,7 +176,8 @@ func (l *loader) storeMeta(r *reader) error {
 		return errJournal
 	}
 	s := l.store
-	s.hadPeers, s.unclean = l.meta.peered, l.meta.unclean
+	s.hadPeers = s.hadPeers || l.meta.peered
+	s.unclean = l.meta.unclean
 	if s.self.id <= l.meta.self {
 		delete(s.authors, s.self.id)
 		s.self.id = l.meta.self + 1

@@ -375,7 +375,7 @@ func (s *state) keepSubtreeTombstone(now time.Time, r *record) {
 }
 
 // addTombstone keeps a removal for the retention time, or for the time that it has left at
-// the sender. A node that never had a peer keeps none.
+// the sender. A node that never had or expected a peer keeps none.
 func (s *state) addTombstone(now time.Time, r *record, residual time.Duration) {
 	if !s.hadPeers {
 		r.retire()

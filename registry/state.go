@@ -26,7 +26,7 @@ type state struct {
 	clock      clock
 	self       *author // this run of this node
 	authors    map[uint64]*author
-	hadPeers   bool      // whether there ever was another node
+	hadPeers   bool      // whether there ever was another node, or one was expected
 	unclean    bool      // a replacement of the copy has begun and not ended
 	lastTick   time.Time // when Run last showed that it is awake; zero while it does not run
 	pending    map[Key]*pendingHeartbeat
@@ -59,6 +59,7 @@ func newState(o Options) state {
 		index:         newIndexes(o.Tag, o.AfterIndex, time.Now()),
 		clock:         clock{skew: o.ClockSkew},
 		self:          &author{id: o.Author, alive: true},
+		hadPeers:      o.ExpectsPeers,
 		pending:       make(map[Key]*pendingHeartbeat),
 	}
 	s.authors = map[uint64]*author{o.Author: s.self}

@@ -37,6 +37,8 @@ type Options struct {
 	// Retention is how long tombstones are kept, so that a node that was away does not
 	// bring back what was removed; 0 means [DefaultRetention].
 	Retention time.Duration
+	// ExpectsPeers keeps tombstones before the first peer has appeared. That peer may have the entries that they remove.
+	ExpectsPeers bool
 	// ClockSkew returns by how much this machine's clock is wrong, for tests; nil means 0.
 	ClockSkew func() time.Duration
 	// Limits bound what clients may make the node hold; the zero value sets no limit.

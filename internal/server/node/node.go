@@ -122,6 +122,7 @@ func (n *Node) openAll(ctx context.Context, version string) error {
 
 func (n *Node) storeOptions() registry.Options {
 	o := registry.Options{Tag: tagOf(n.cfg.Name), RenewalEvents: n.cfg.RenewalEvents, Limits: n.cfg.Limits.ofStore(n.cfg.MaxBody), Log: n.log}
+	o.ExpectsPeers = len(n.cfg.Gossip.Join) > 0
 	o.ClockSkew = n.cfg.Gossip.ClockSkew
 	if n.data != nil { // its tag may have changed since the node got its name
 		o.AfterIndex = n.data.indexes.Bound()
