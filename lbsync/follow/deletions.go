@@ -33,6 +33,8 @@ type deletion struct {
 	index     uint64
 	seenAt    time.Time
 	successor *client.Node // the entry with its new value; nil if it is gone
+	// isDeregistration is true if an entry with a lease is gone, and the version is exact.
+	isDeregistration bool
 
 	contradictedAt uint64    // the index of the latest listing that lacked the change; 0 for none
 	staleIndex     uint64    // that of the previous entry in this listing; 0 for none
@@ -56,6 +58,8 @@ func (d *deletions) see(change *client.Response) bool {
 	case kind != ChangeDeleted:
 		delete(d.byKey, change.Node.Key)
 		return true
+	default:
+		one.isDeregistration = !one.version.isEstimated() && change.PrevNode != nil && hasLease(change.PrevNode)
 	}
 	if len(d.byKey) >= d.pruneAt {
 		maps.DeleteFunc(d.byKey, func(_ string, one deletion) bool { return one.isOld() })
@@ -69,10 +73,15 @@ func (one deletion) isOld() bool {
 	return one.contradictedAt == 0 && time.Since(one.seenAt) > deletionAge
 }
 
+func (one deletion) isRecentDeregistration() bool {
+	return one.isDeregistration && time.Since(one.seenAt) < deletionAge
+}
+
 // mayBeMissedBy reports whether the node of a listing may lack the deletion. One that was just cut off does not know that it is outdated.
+// Nor does any node if the only one with the deletion has lost its disk. So a deregistration always counts: its host can disprove it.
 func (one deletion) mayBeMissedBy(l fileListing) bool {
 	mayBeCutOff := !isSameNode(one.index, l.index) && time.Since(one.seenAt) < unnoticedLag
-	return !one.isOld() && (l.outdated != 0 || mayBeCutOff)
+	return !one.isOld() && (l.outdated != 0 || mayBeCutOff || one.isRecentDeregistration())
 }
 
 // hasSeenHeartbeat reports whether a host has renewed an entry since its deletion: at this node, or at another one that keeps it alive.
