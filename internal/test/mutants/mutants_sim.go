@@ -15,6 +15,8 @@ var simMutants = []mutant{
 	{"simulation: a restore undoes no deletion", "lbsync/follow/routes.go",
 		"yieldsToRestore: isDeletion", "yieldsToRestore: drainRules.yieldsToRestore"},
 	{"simulation: a restore brings back a stopped host", "lbsync/follow/source.go", "l.restored[key] = true", "_ = key"},
+	{"simulation: a node without a peer yet forgets its deletes", "internal/server/node/node.go", "len(n.cfg.Gossip.Join) > 0", "false"},
+	{"simulation: a lost disk brings back a stopped host", "lbsync/follow/deletions.go", " || one.isRecentDeregistration()", ""},
 	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
 	{"simulation: an undrain overlooks a kept drain", "internal/fleet/maintenance/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
 	{"simulation: a drain overlooks a silent load balancer", "internal/fleet/hoststate/roster.go", "if e.serves[", "if false && e.serves["},

@@ -64,6 +64,32 @@ var cases = map[string]func(s *site, n *registryNode){
 		n.crash(true)
 		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), s.others(n)[0])
 	},
+	"an undrain at an empty node that has yet to find a peer": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained, "deploy"), n)
+		for _, other := range s.others(n) {
+			s.cutFromPeers(other)
+			s.cutFromClients(other)
+		}
+		n.crash(true)
+		n.loseDisk()
+		s.repair(n)
+		time.Sleep(2 * settleTime)
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.promise(s.drained.subject(), string(pool.Up), none)
+	},
+	"the only node that knows of a deregistration loses its disk": func(s *site, n *registryNode) {
+		s.moveToStaleNode(n, setRoute(shop, "red"))
+		s.toggleHost()
+		n.crash(true)
+		n.loseDisk()
+		for _, n := range s.nodes {
+			s.repair(n)
+		}
+		time.Sleep(10 * time.Second)
+		s.toggleHost() // The nodes still list it.
+		time.Sleep(10 * time.Second)
+		s.promise(s.restarted.subject(), string(pool.Up))
+	},
 	"a load balancer without lbsync": func(s *site, n *registryNode) {
 		for _, c := range []command{setRoute(shop, "green"), drainHost(s.drained, "deploy"), unsetBalance(), uploadCertificate()} {
 			s.silence(s.balancers[0], false, c, s.drawOpposite(c), c)

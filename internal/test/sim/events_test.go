@@ -10,7 +10,6 @@ import (
 	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/register/agent"
 	"rollcall/lbsync/pool"
 	"rollcall/registry/backup"
 )
@@ -290,9 +289,8 @@ func (s *site) toggleHost() {
 	}
 	s.notef("%v stops", h)
 	mustSucceed := s.works()
-	began := time.Now()
 	h.stop()
-	isConfirmed := time.Since(began) < agent.Defaults().DrainTimeout
+	isConfirmed := !h.hasGivenUp.Load()
 	s.mayMissStoppedHost = s.mayMissStoppedHost || !mustSucceed
 	if !isConfirmed && mustSucceed {
 		s.failf("the agent's wait has failed although two nodes work")

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -162,9 +163,18 @@ func pick[T any](s *site, among ...T) T { return among[s.rand.IntN(len(among))] 
 // A host runs an agent, and an application that answers each request.
 type host struct {
 	*machine
-	service   string
-	isServing atomic.Bool
-	hurry     func() // ends the agent's wait for the load balancers
+	service    string
+	isServing  atomic.Bool
+	hasGivenUp atomic.Bool // The agent has ended without the confirmation of all load balancers.
+	hurry      func()      // ends the agent's wait for them
+}
+
+// Write takes a warning of the agent.
+func (h *host) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("load balancers may still use the service")) {
+		h.hasGivenUp.Store(true)
+	}
+	return len(line), nil
 }
 
 func (h *host) key() string     { return "/services/" + h.service + "/" + h.name }
@@ -176,7 +186,9 @@ func (h *host) start() {
 	settings.Endpoints = h.site.endpoints(pick(h.site, h.site.nodes...))
 	settings.Key = h.key()
 	settings.Value = h.address()
-	a := &agent.Host{Log: h.site.logger(h.name), Transport: h.transport()}
+	h.hasGivenUp.Store(false)
+	warnings := slog.NewTextHandler(h, &slog.HandlerOptions{Level: slog.LevelWarn})
+	a := &agent.Host{Log: slog.New(slog.NewMultiHandler(warnings, h.site.logger(h.name).Handler())), Transport: h.transport()}
 	a.Load = func() ([]agent.Settings, error) { return []agent.Settings{settings}, nil }
 	waiting, hurry := context.WithCancel(context.Background())
 	h.hurry = hurry
