@@ -97,7 +97,7 @@ const (
 	FateReplaced Fate = "replaced"
 	// FateMissed means that the node has neither received the change nor a later one.
 	FateMissed Fate = "missed"
-	// FateUnknown is FateMissed at a node that keeps no removals, because it never had a peer.
+	// FateUnknown is FateMissed at a node that keeps no removals, because it never had or expected a peer.
 	FateUnknown Fate = "unknown"
 )
 

@@ -78,7 +78,7 @@ func (one deletion) isRecentDeregistration() bool {
 }
 
 // mayBeMissedBy reports whether the node of a listing may lack the deletion. One that was just cut off does not know that it is outdated.
-// Nor does any node if the only one with the deletion has lost its disk. So a deregistration always counts: its host can disprove it.
+// Nor does any node if the only one with the deletion has lost its disk. So a recent deregistration counts until a heartbeat disproves it.
 func (one deletion) mayBeMissedBy(l fileListing) bool {
 	mayBeCutOff := !isSameNode(one.index, l.index) && time.Since(one.seenAt) < unnoticedLag
 	return !one.isOld() && (l.outdated != 0 || mayBeCutOff || one.isRecentDeregistration())

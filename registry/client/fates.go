@@ -14,7 +14,7 @@ type Fate struct {
 	Removal string
 	// IsReplaced is true if the node misses no peer, has received the change, and has nothing as new. It has forgotten a removal.
 	IsReplaced bool
-	// IsUnknown is true if the node may have forgotten a removal, and cannot tell. One that never had a peer keeps none.
+	// IsUnknown is true if the node may have forgotten a removal, and cannot tell. One that has always run alone keeps none.
 	IsUnknown bool
 }
 
