@@ -195,6 +195,8 @@ type Balancer struct {
 	MoreNewer int              `json:"-"`
 	// Keys say that it exists. Its reports come last.
 	Keys []string `json:"-"`
+
+	member string // the id in its reports, if the roster lacks it
 }
 
 // String returns the name that people know it by.
@@ -247,13 +249,15 @@ func (r *reported) otherKeys(m reports.Member) (keys []string) {
 func (r *reported) addReport(all []Balancer, report *hoststate.Balancer) []Balancer {
 	i := slices.IndexFunc(r.roster, func(e hoststate.Enrolled) bool { return e.Wrote(report.Report) })
 	if i < 0 {
-		isOwn := func(b Balancer) bool { // Clones share name and file, and each has one report for a service.
-			return b.ID == "" && b.Name == report.Name && b.Config == report.Config && !slices.Contains(b.Prefixes, report.Prefix)
+		isOwn := func(b Balancer) bool {
+			isSame := b.ID == "" && b.Name == report.Name && b.Config == report.Config && b.member == report.Member
+			// Clones of an older lbsync have no ids, but each has one report for a service.
+			return isSame && (b.member != "" || !slices.Contains(b.Prefixes, report.Prefix))
 		}
 		if i = slices.IndexFunc(all, isOwn); i < 0 {
-			i, all = len(all), append(all, Balancer{Name: report.Name, Config: report.Config})
+			i, all = len(all), append(all, Balancer{Name: report.Name, Config: report.Config, member: report.Member})
 		}
-		all[i].Prefixes = append(all[i].Prefixes, report.Prefix)
+		all[i].Prefixes = slices.Compact(append(all[i].Prefixes, report.Prefix))
 	}
 	b := &all[i]
 	b.Silent, b.Kind, b.Stopped, b.Keys = false, report.Kind, b.Stopped || report.Stopped, append(b.Keys, report.Key)
