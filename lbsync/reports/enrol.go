@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -38,30 +37,46 @@ func (r *Reporter) enrol(ctx context.Context, reports []Report, what scope) (cha
 	for config, served := range prefixes {
 		slices.Sort(served)
 		served = slices.Compact(served)
-		inherited := inheritedOf(reports, config)
-		m := r.members[config]
-		if what == changedOnly && m != nil && r.isCurrent(m, served) && maps.EqualFunc(m.Inherited, inherited, maps.Equal) {
-			continue
+		if m := r.members[config]; m != nil && what == changedOnly {
+			r.describe(m, served, reports)
+			if m.Text() == r.stored[config] {
+				continue
+			}
 		}
 		if enrolled == nil {
 			if enrolled, err = r.readMembers(ctx); err != nil {
 				return nil, err
 			}
 		}
-		m = r.enrolOne(ctx, config, served, enrolled)
-		m.Inherited = inherited
-		if enrolled[m.Label()].Text() != m.Text() {
+		m := r.enrolOne(ctx, config, enrolled)
+		r.describe(m, served, reports)
+		r.stored[config] = enrolled[m.Label()].Text()
+		if m.Text() != r.stored[config] {
 			changed = append(changed, m)
 		}
 	}
 	return changed, nil
 }
 
-func (r *Reporter) isCurrent(m *Member, prefixes []string) bool {
-	takesSame := m.Routes == r.Routed[m.Config] && m.HTTPS == r.HTTPS[m.Config]
-	newer, more := r.newer()
-	keepsSame := slices.Equal(m.Newer, newer) && m.MoreNewer == more
-	return slices.Equal(m.Prefixes, prefixes) && takesSame && keepsSame && m.SettingsFault == r.settingsFault()
+// describe brings the fields of a member up to date that change while it runs.
+func (r *Reporter) describe(m *Member, prefixes []string, reports []Report) {
+	m.Prefixes = prefixes
+	m.Inherited = inheritedOf(reports, m.Config)
+	m.Routes = r.Routed[m.Config]
+	m.HTTPS = r.HTTPS[m.Config]
+	m.SettingsFault = r.settingsFault()
+	m.Newer, m.MoreNewer = r.newer()
+}
+
+// writeMember writes one member.
+func (r *Reporter) writeMember(ctx context.Context, m *Member) error {
+	text := m.Text()
+	if err := r.put(ctx, m.Key(r.Root), text, 0); err != nil {
+		delete(r.stored, m.Config) // It may have arrived.
+		return err
+	}
+	r.stored[m.Config] = text
+	return nil
 }
 
 // maxNewerBytes is the room for [Member].Newer, which is enough for some hundred changes.
@@ -142,7 +157,7 @@ func (r *Reporter) readMembers(ctx context.Context) (map[string]Member, error) {
 	return all, err
 }
 
-func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []string, enrolled map[string]Member) *Member {
+func (r *Reporter) enrolOne(ctx context.Context, config string, enrolled map[string]Member) *Member {
 	m := r.members[config]
 	switch {
 	case m == nil:
@@ -153,10 +168,6 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, prefixes []strin
 	r.members[config] = m
 	r.ids.Store(config, m.ID)
 	known, isEnrolled := enrolled[m.Label()]
-	m.Prefixes, m.Routes = prefixes, r.Routed[config]
-	m.HTTPS = r.HTTPS[config]
-	m.SettingsFault = r.settingsFault()
-	m.Newer, m.MoreNewer = r.newer()
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
 		m.Clone = m.Clone || known.Clone || sharesKeys && (!isEnrolled || other.ID < m.ID)

@@ -185,6 +185,22 @@ func TestMembership(t *testing.T) {
 				}
 			}
 		},
+		"a member whose write was cancelled is written with the next report": func(s store, a, _ *label) {
+			r := s.create("lb", "", a)
+			put := r.Put
+			r.Put = func(context.Context, string, string, time.Duration) error { return context.Canceled }
+			r.report(s.t.Context(), changedOnly)
+			r.Put = put
+			r.report(s.t.Context(), changedOnly)
+			s.want(a.text)
+		},
+		"a changed report reads no members": func(s store, a, _ *label) {
+			r := s.start("lb", "", a)
+			r.List = func(context.Context, string) ([]pool.Entry, error) { return nil, errors.New("read") }
+			if r.report(s.t.Context(), changedOnly); r.Failure() != "" {
+				s.t.Error(r.Failure())
+			}
+		},
 		"an unwritable state": func(s store, a, _ *label) {
 			a.readOnly = true
 			first := s.start("lb", "", a).members["/lb.cfg"].Label()

@@ -53,6 +53,7 @@ type Reporter struct {
 	Log         *slog.Logger
 
 	members      map[string]*Member     // by file
+	stored       map[string]string      // the texts that the registry is known to have of them, by file
 	ids          sync.Map               // of the members, by file, for other goroutines
 	previous     *Reporter              // until the balancers that only it had have left
 	latest       map[string]*sentReport // by key
@@ -85,6 +86,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 func (r *Reporter) init() {
 	if r.latest == nil {
 		r.members, r.latest, r.keys = map[string]*Member{}, map[string]*sentReport{}, map[[5]string]string{}
+		r.stored = map[string]string{}
 	}
 }
 
@@ -189,7 +191,7 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 		}
 	}
 	for _, m := range members { // After their reports, so that none looks silent for a moment.
-		enrolErr = cmp.Or(enrolErr, r.put(ctx, m.Key(r.Root), m.Text(), 0))
+		enrolErr = cmp.Or(enrolErr, r.writeMember(ctx, m))
 	}
 	if enrolErr != nil || what == everything {
 		r.enrolErr = enrolErr
