@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"rollcall/lbsync"
+	"rollcall/lbsync/config"
 	"rollcall/lbsync/drain"
+	"rollcall/lbsync/nginx"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
@@ -151,6 +153,97 @@ func TestFailoversDoNotStarveAReload(t *testing.T) {
 		}
 		if got, want := r.hostsOfLoads(), []string{"19", "1"}; !slices.Equal(got, want) {
 			t.Errorf("the balancer has loaded the hosts %q, want %q", got, want)
+		}
+	})
+}
+
+// usualReload is how long nginx takes to check and load a file.
+const usualReload = 200 * time.Millisecond
+
+// usualChecker is a [slowChecker] on an idle machine.
+type usualChecker struct{ slowChecker }
+
+func (usualChecker) CheckCandidate(context.Context, string) error { return nil }
+
+func (usualChecker) CheckInstalled(context.Context) error {
+	time.Sleep(usualReload)
+	return nil
+}
+
+// startPacedLikeNginx returns a rig that runs host 1 of "a" and host 9 of "b".
+func startPacedLikeNginx(t *testing.T, reloads config.Pace) *rig {
+	t.Helper()
+	r := newRig(t, "a", "b")
+	paced, err := nginx.NewTarget(nginx.Settings{Config: r.path, Pace: reloads}, nginx.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.timing = timing.Delays{}.WithDefaults()
+	r.prepare = func(target *lbsync.Target) {
+		target.Driver = usualChecker{slowChecker{&r.balancer}}
+		target.Pace = paced.Pace
+	}
+	r.setState("/a", 1, pool.Up)
+	r.setState("/b", 9, pool.Up)
+	r.start(t)
+	time.Sleep(time.Minute)
+	return r
+}
+
+const pollStep = 10 * time.Millisecond
+
+// change sets the state of a host, and returns how long the load balancer takes to reload.
+func (r *rig) change(prefix string, n int, state pool.State) time.Duration {
+	began := time.Now()
+	before := r.reloads()
+	r.setState(prefix, n, state)
+	for r.reloads() == before && time.Since(began) < time.Minute {
+		time.Sleep(pollStep)
+	}
+	return time.Since(began)
+}
+
+// A reload has left a service without a host, and the next one comes right after it. All requests fail until the second reload.
+func TestFailoverAfterReload(t *testing.T) {
+	t.Parallel()
+	const gap = 400 * time.Millisecond
+	for name, c := range map[string]struct {
+		reloads     config.Pace
+		prefix      string
+		least, most time.Duration
+	}{
+		"defaults":           {config.Pace{}, "/a", 0, 100 * time.Millisecond},
+		"of another service": {config.Pace{}, "/b", gap, 2 * gap},
+		"min_gap":            {config.Pace{MinGap: new(config.Duration(gap))}, "/a", gap, 2 * gap},
+		"per_minute":         {config.Pace{PerMinute: 100}, "/a", gap, 2 * gap},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startPacedLikeNginx(t, c.reloads)
+				r.change("/a", 1, pool.Drain)
+				waited := r.change(c.prefix, 2, pool.Up) - usualReload
+				if waited < c.least-pollStep || waited > c.most {
+					t.Errorf("the reload has waited for %v, want %v to %v", waited, c.least, c.most)
+				}
+			})
+		})
+	}
+}
+
+// Services that lose and get their hosts in turn make each reload a failover. Other changes do not wait for the end of the minute.
+func TestFailoversDoNotUseUpTheReloads(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startPacedLikeNginx(t, config.Pace{})
+		r.change("/a", 1, pool.Drain)
+		states := []pool.State{pool.Up, pool.Drain}
+		for range 120 {
+			r.setState("/b", 9, states[1])
+			r.change("/a", 1, states[0])
+			slices.Reverse(states)
+		}
+		if took := r.change("/b", 8, pool.Up); took > unbatched+usualReload {
+			t.Errorf("another host came after %v", took)
 		}
 	})
 }

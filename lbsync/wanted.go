@@ -8,6 +8,7 @@ import (
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
 )
@@ -121,18 +122,11 @@ func (w *wanted) setServices(services []*follow.Service) {
 // missesFailover reports whether the pools leave a service without a host, although it has one by now.
 func (w *wanted) missesFailover() bool {
 	for i, taken := range w.snapshots {
-		if !hasRegisteredHost(taken) && hasRegisteredHost(w.services[i].Snapshot()) {
+		if !live.HasRegisteredHost(taken) && live.HasRegisteredHost(w.services[i].Snapshot()) {
 			return true
 		}
 	}
 	return false
-}
-
-// hasRegisteredHost reports whether a host is up and registered. One that is only held may be gone.
-func hasRegisteredHost(snap follow.Snapshot) bool {
-	return slices.ContainsFunc(snap.Pool.Servers, func(s pool.Server) bool {
-		return s.State == pool.Up && snap.Standing.Registrations[s.Addr] == 0
-	})
 }
 
 func anyServer(pools []pool.Pool) bool {

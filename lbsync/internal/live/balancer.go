@@ -281,6 +281,9 @@ func (b *Balancer) ReloadAt(now time.Time) (time.Time, error) {
 			r.at = timing.Later(r.at, now.Add(b.o.Delays.ReloadRetry(r.failed)))
 		}
 	}
+	if isFailover(b.applied, b.goal) {
+		return r.failoverAt(), nil
+	}
 	return r.at, nil
 }
 

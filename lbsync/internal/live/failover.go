@@ -1,0 +1,44 @@
+package live
+
+import (
+	"slices"
+	"time"
+
+	"rollcall/lbsync/follow"
+	"rollcall/lbsync/pool"
+	"rollcall/lbsync/timing"
+)
+
+// HasRegisteredHost reports whether a host is up and registered. One that is only held may be gone.
+func HasRegisteredHost(snap follow.Snapshot) bool {
+	return slices.ContainsFunc(snap.Pool.Servers, func(s pool.Server) bool {
+		return s.State == pool.Up && snap.Standing.Registrations[s.Addr] == 0
+	})
+}
+
+// isFailover reports whether the goal has a host for a service that runs without one.
+func isFailover(applied, goal Goal) bool {
+	if len(applied.Pools) != len(goal.Pools) {
+		return false
+	}
+	for i, running := range applied.Snapshots {
+		if !HasRegisteredHost(running) && HasRegisteredHost(goal.Snapshots[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// failoverAt returns when the pending reload may begin if it is a failover. It can follow the last reload directly. The two of them keep
+// to the limit for a minute, since failovers that used it up would stop all changes for the rest of that minute.
+func (r *reloads) failoverAt() time.Time {
+	n := len(r.ends)
+	switch {
+	case !r.pace.Hurry || r.failed > 0:
+		return r.at
+	case n < 2 || r.pace.PerMinute < 0:
+		return time.Time{}
+	}
+	at := r.ends[n-2].Add(2 * time.Minute / time.Duration(r.pace.PerMinute))
+	return timing.Earlier(r.at, at)
+}
