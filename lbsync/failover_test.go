@@ -216,6 +216,7 @@ func TestFailoverAfterReload(t *testing.T) {
 		"of another service": {config.Pace{}, "/b", gap, 2 * gap},
 		"min_gap":            {config.Pace{MinGap: new(config.Duration(gap))}, "/a", gap, 2 * gap},
 		"per_minute":         {config.Pace{PerMinute: 100}, "/a", gap, 2 * gap},
+		"jitter":             {config.Pace{Jitter: new(config.Duration(gap))}, "/a", gap, 2 * gap},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -206,13 +206,13 @@ func (t *target) watchBalancer(ctx context.Context) bool {
 	return false
 }
 
-// debounce joins a burst of changes into one. For a failover, and if changes need no reload, it only keeps a short gap between rounds.
+// debounce joins a burst of changes into one. If changes need no reload, or a failover hurries, it only keeps a short gap between rounds.
 func (t *target) debounce(ctx context.Context) phase {
 	first := time.Now()
 	for last := first; ; {
 		t.schedule.poolChanged(last)
 		at := t.schedule.ApplyAt(first, last, t.schedule.changedAt)
-		if t.balancer.Latest().Dynamic || t.wanted.missesFailover() {
+		if t.balancer.Latest().Dynamic || t.conf.Pace.Hurry && t.wanted.missesFailover() {
 			at = timing.Later(first, t.schedule.changedAt.Add(t.schedule.LiveGap))
 		}
 		select {

@@ -102,8 +102,8 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	if err := lint.Try(d, conf.Services); err != nil {
 		return lbsync.Target{}, err
 	}
-	// A reload closes no connection of a stream.
-	pace := timing.Pace{MinGap: minGap, PerMinute: perMinute, Batch: !d.marker.Stream, Hurry: true}
+	pace := timing.Pace{MinGap: minGap, PerMinute: perMinute, Hurry: true}
+	pace.Batch = !d.marker.Stream // A reload closes no connection of a stream.
 	target := lbsync.Target{
 		Config: conf.Config, Services: conf.Services, Driver: d, Base: d, Zone: conf.Zone, Pace: timing.NewPace(conf.Pace, pace),
 		NeededAtStart: true,

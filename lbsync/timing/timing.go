@@ -134,7 +134,7 @@ type Pace struct {
 	Jitter time.Duration
 	// Batch is for a balancer whose reloads cost requests: in churn, they wait for more changes.
 	Batch bool
-	// Hurry is for a balancer that reloads for each new host: a reload that gives a service without hosts its first one skips MinGap.
+	// Hurry is for a balancer that reloads for each new host: the first host of a service that has none skips MinGap and Jitter.
 	Hurry bool
 }
 
@@ -192,9 +192,8 @@ func Earlier(a, b time.Time) time.Time {
 // NewPace returns the pace of lbsync.yaml, with missing values from defaults. An operator who sets a limit gets that one alone.
 func NewPace(c config.Pace, defaults Pace) Pace {
 	p := defaults
-	if c.MinGap != nil || c.PerMinute != 0 {
-		p.Batch, p.Hurry = false, false
-	}
+	p.Batch = p.Batch && c.MinGap == nil && c.PerMinute == 0
+	p.Hurry = p.Hurry && c == config.Pace{}
 	if c.MinGap != nil {
 		p.MinGap = orNone(*c.MinGap)
 	}

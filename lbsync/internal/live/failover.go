@@ -21,22 +21,22 @@ func isFailover(applied, goal Goal) bool {
 	if len(applied.Pools) != len(goal.Pools) {
 		return false
 	}
-	for i, running := range applied.Snapshots {
-		if !HasRegisteredHost(running) && HasRegisteredHost(goal.Snapshots[i]) {
+	for i := range applied.Pools {
+		if !HasRegisteredHost(applied.Snapshots[i]) && HasRegisteredHost(goal.Snapshots[i]) {
 			return true
 		}
 	}
 	return false
 }
 
-// failoverAt returns when the pending reload may begin if it is a failover. It can follow the last reload directly. The two of them keep
-// to the limit for a minute, since failovers that used it up would stop all changes for the rest of that minute.
+// failoverAt returns when the pending reload may begin if it is a failover. It can follow the last reload directly, but the two of them
+// take their share of PerMinute. Failovers that used that up would stop all other changes for the rest of the minute.
 func (r *reloads) failoverAt() time.Time {
 	n := len(r.ends)
 	switch {
 	case !r.pace.Hurry || r.failed > 0:
 		return r.at
-	case n < 2 || r.pace.PerMinute < 0:
+	case n < 2:
 		return time.Time{}
 	}
 	at := r.ends[n-2].Add(2 * time.Minute / time.Duration(r.pace.PerMinute))
