@@ -30,6 +30,8 @@ type fact struct {
 	// RestoredAt is zero unless the value is from a backup. IsUndeleted is true if it has replaced a later deletion.
 	RestoredAt  time.Time `json:"restored_at,omitzero"`
 	IsUndeleted bool      `json:"undeleted,omitempty"`
+	// Beats is the digest of an earlier value that a restore may show as later: a backup gives all values the time at which it was taken.
+	Beats string `json:"beats,omitempty"`
 	// SeenAt is when lbsync learned of it.
 	SeenAt time.Time `json:"seen_at,omitzero"`
 	// At is in the files of earlier releases, in place of Version.
@@ -67,7 +69,12 @@ func shownIn(listed map[string]fact, key string) fact {
 func (f fact) saysSame(other fact) bool { return f.Removed == other.Removed && f.Value == other.Value }
 
 // contradicts reports whether a node shows something else than a fact, and nothing later.
-func (f fact) contradicts(shown fact) bool { return !f.saysSame(shown) && shown.Version <= f.Version }
+func (f fact) contradicts(shown fact) bool {
+	if f.saysSame(shown) {
+		return false
+	}
+	return shown.Version <= f.Version || shown.isRestored() && f.Beats == digestOf(shown.Value)
+}
 
 func (f fact) isRestored() bool { return !f.RestoredAt.IsZero() }
 
@@ -122,13 +129,15 @@ func (r *record) settle(key string, t testimony, rules ledgerRules) fact {
 	case t.fate.Removal != "":
 		return fact{Version: version(t.fate.Removal), Removed: true, SeenAt: time.Now()}
 	case t.fate.IsReplaced && shown.Removed:
-		return fact{Version: known.Version, Removed: true, SeenAt: time.Now()}
+		return fact{Version: known.Version, Removed: true, Beats: digestOf(known.Value), SeenAt: time.Now()}
 	case t.fate.IsReplaced:
 		return shown
 	case t.shouldHaveReceived(known) && !t.isAnswered && shown.Removed: // An outdated node must not bring it back.
 		return fact{Version: estimatedVersion(time.Now()), Removed: true, SeenAt: time.Now()}
 	case t.shouldHaveReceived(known) && (isFleeting || !t.isAnswered && !shown.isRestored()):
 		return shown
+	case shown.isRestored():
+		known.Beats = digestOf(shown.Value)
 	}
 	return known
 }

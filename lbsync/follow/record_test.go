@@ -84,6 +84,30 @@ func TestSettle(t *testing.T) {
 	}
 }
 
+// The backup of a restored cluster is later than the changes that this cluster still lacks.
+func TestSecondRestore(t *testing.T) {
+	t.Parallel()
+	restoredAt := func(hours int, value string) testimony {
+		return testimony{shown: fact{Version: exact(hours + 1), Value: value, RestoredAt: ago(hours)}, isAnswered: true}
+	}
+	forgottenRemoval := testimony{shown: fact{Removed: true}, fate: client.Fate{IsReplaced: true}, isAnswered: true}
+	for name, tt := range map[string]struct {
+		first, second testimony
+		want          string
+	}{
+		"the same value":             {restoredAt(8, "blue"), restoredAt(2, "blue"), "green"},
+		"a value that was set since": {restoredAt(8, "blue"), restoredAt(2, "red"), "red"},
+		"the same value, set again":  {restoredAt(8, "blue"), testimony{shown: valueOf("blue", exact(2))}, "blue"},
+		"a value that has ended":     {forgottenRemoval, restoredAt(2, "green"), ""},
+	} {
+		r := record{Facts: map[string]fact{"key": valueOf("green", exact(5))}}
+		r.Facts["key"] = r.settle("key", tt.first, drainRules)
+		if got := r.settle("key", tt.second, drainRules).Value; got != tt.want {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
 // Only a load balancer that ran between the backup and the restore can know that a drain has ended.
 func TestRestoredDrainHoldsAtOtherBalancers(t *testing.T) {
 	t.Parallel()
