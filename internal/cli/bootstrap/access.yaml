@@ -5,6 +5,7 @@
 rules:
   - {enrolled: node, role: admin}
   - {enrolled: host, role: host, keys: ["/services/{service}/{instance}"], own_address: true, routes: true}
+  - {enrolled: host, role: host, keys: ["/_drain/services/{service}/~*"]} # to ask the load balancers for a new report
   - {enrolled: balancer, role: balancer}
   - {enrolled: admin, role: admin}
   - {enrolled: reader, role: reader}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"rollcall/internal/security/pki"
+	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -21,6 +22,20 @@ func joinedCaller(t *testing.T, more string, id pki.Identity) *caller {
 		t.Fatal(err)
 	}
 	return callerOf(enrolledIdentity(id), rules, []registry.Key{"/creds"})
+}
+
+func TestJoinedHostAsksButDoesNotDrain(t *testing.T) {
+	t.Parallel()
+	host := joinedCaller(t, "", pki.Identity{Role: pki.Host, Name: "fe1", Services: []string{"web"}})
+	own, value := drain.Question("/services/web", "id")
+	foreign, _ := drain.Question("/services/api", "id")
+	for key, want := range map[string]bool{
+		own: true, foreign: false, own + "/fe2": false, drain.Key("/services/web/fe1"): false, drain.Key("/services/web/fe2"): false,
+	} {
+		if err := host.MayWrite(httpapi.Write{Key: registry.Key(key), Value: value}); (err == nil) != want {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
 }
 
 // A joined host also writes the entries of its containers, and those of no other machine.
