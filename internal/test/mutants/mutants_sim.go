@@ -12,6 +12,8 @@ var simMutants = []mutant{
 	{"simulation: a restart of lbsync forgets the versions", "lbsync/follow/ledger.go", "\tl.load()\n", ""},
 	{"simulation: a drain is not put back", "lbsync/follow/drains.go", "putsBack:        true", "putsBack:        false"},
 	{"simulation: a restore brings back an ended drain", "lbsync/follow/record.go", "!isKnown && r.hasSeenEndOf(shown)", "false"},
+	{"simulation: a second restore undoes changes", "lbsync/follow/record.go", "known.Beats = digestOf(shown.Value)", "_ = shown"},
+	{"simulation: an agent trusts a report without its host", "internal/fleet/wait/hostevidence.go", " || w.mayBeOlder(s, &b))", ")"},
 	{"simulation: a restore undoes no deletion", "lbsync/follow/routes.go",
 		"yieldsToRestore: isDeletion", "yieldsToRestore: drainRules.yieldsToRestore"},
 	{"simulation: a restore brings back a stopped host", "lbsync/follow/source.go", "l.restored[key] = true", "_ = key"},

@@ -59,6 +59,37 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.loseAllNodes()
 		s.promise("route "+preview, "red")
 	},
+	"a backup is restored twice": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained, "deploy"), n)
+		s.saveBackup()
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		time.Sleep(5 * time.Minute)
+		s.loseAllNodes()
+		s.loseAllNodes()
+	},
+	"a restore from the backup of a restored cluster": func(s *site, n *registryNode) {
+		s.do(drainHost(s.drained, "deploy"), n)
+		s.saveBackup()
+		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.do(setRoute(shop, "green"), n)
+		s.do(uploadCertificate(), n)
+		s.loseAllNodes()
+		s.writeBackup() // Nobody has looked at the status.
+		s.restartLbsync(s.balancers[0], false)
+		s.loseAllNodes()
+	},
+	"a host stops at a node that was cut off after its registration": func(s *site, n *registryNode) {
+		s.toggleHost()
+		s.cutFromClients(n)
+		time.Sleep(settleTime) // Now lbsync uses another node.
+		s.heal()
+		s.allow(s.restarted.subject(), string(pool.Up))
+		s.restarted.startAt(n)
+		time.Sleep(150 * time.Millisecond)
+		s.cutFromPeers(n)
+		time.Sleep(2 * time.Second)
+		s.toggleHost()
+	},
 	"an undrain while lbsync changes its node": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
 		n.crash(true)

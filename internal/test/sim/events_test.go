@@ -334,6 +334,10 @@ type savedBackup struct {
 
 func (s *site) saveBackup() {
 	s.reconcile()
+	s.writeBackup()
+}
+
+func (s *site) writeBackup() {
 	s.notef("backup")
 	s.backup = &savedBackup{path: filepath.Join(s.dir, "backup"), promises: s.promises()}
 	err := s.asOperator(s.nodes[0], func(from snapshot.Source) error {

@@ -181,9 +181,11 @@ func (h *host) key() string     { return "/services/" + h.service + "/" + h.name
 func (h *host) address() string { return h.ip + ":8080" }
 func (h *host) subject() string { return "host " + h.address() }
 
-func (h *host) start() {
+func (h *host) start() { h.startAt(pick(h.site, h.site.nodes...)) }
+
+func (h *host) startAt(first *registryNode) {
 	settings := agent.Defaults()
-	settings.Endpoints = h.site.endpoints(pick(h.site, h.site.nodes...))
+	settings.Endpoints = h.site.endpoints(first)
 	settings.Key = h.key()
 	settings.Value = h.address()
 	h.hasGivenUp.Store(false)
