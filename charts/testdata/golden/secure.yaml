@@ -214,6 +214,10 @@ data:
       own_address: true
       role: host
       routes: true
+    - enrolled: host
+      keys:
+      - /_drain/services/{service}/~*
+      role: host
     - enrolled: balancer
       role: balancer
     - enrolled: admin
