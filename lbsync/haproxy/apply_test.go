@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"rollcall/lbsync/lbtest"
 )
@@ -101,5 +103,30 @@ func TestLastHostWaitsAfterAFailedRead(t *testing.T) {
 	r.visitAfterEachCommand(t, func(string) {})
 	if r.mustBring(t, young.addr); !hasFailed || !r.only(t, "young") {
 		t.Error("the new host does not serve")
+	}
+}
+
+// HAProxy closes idle connections a moment after the maintenance has begun. Those that stay need a reload, and delay only one server.
+func TestReplacementWaitsForIdleConnections(t *testing.T) {
+	t.Parallel()
+	for _, areClosed := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			worker := senderFunc(func(context.Context, string, ...string) (string, error) {
+				if areClosed && time.Since(began) > idleCloseTime/2 {
+					return string(replyDeleted) + "\n", nil
+				}
+				return textHasConnections + "\n", nil
+			})
+			var p plan
+			for _, name := range []string{"a", "b", "c"} {
+				at := ref{backend: "frontends", server: name}
+				p.changes = append(p.changes, change{ref: at, kind: kindReplace, commands: []command{deletion(at)}})
+			}
+			_, reload, err := p.apply(t.Context(), worker, newWorkerCache(0))
+			if took := time.Since(began); err != nil || (len(reload) == 0) != areClosed || took > 2*idleCloseTime {
+				t.Errorf("closed: %t; after %v: %v, %v", areClosed, took, reload, err)
+			}
+		})
 	}
 }

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/timing"
 )
 
 // A kind of change. Changes are made in the order of their kinds: servers that take traffic are added before others are
@@ -437,7 +439,11 @@ func reasons(all []string) string {
 // reload is needed for the rest. An error means that HAProxy does not answer properly.
 func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []refusedChange, err error) {
 	for _, c := range p.changes {
-		n, refusal, err := c.apply(ctx, a)
+		sender := a
+		if c.kind == kindReplace && len(reload) == 0 { // Otherwise a reload follows anyway.
+			sender = idleWaiter{a}
+		}
+		n, refusal, err := c.apply(ctx, sender)
 		if c.kind != kindDelete && !isReserve(c.server) { // Its removal repairs no drift.
 			made += n
 		}
@@ -458,6 +464,24 @@ func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (m
 		}
 	}
 	return made, reload, nil
+}
+
+// idleCloseTime is how long HAProxy may take to close the idle connections of a server in maintenance. Each thread closes its own.
+const idleCloseTime = 100 * time.Millisecond
+
+// An idleWaiter repeats a deletion for that time, as "wait srv-removable" does from HAProxy 3.0 on.
+type idleWaiter struct{ next commandSender }
+
+func (w idleWaiter) send(ctx context.Context, command string, more ...string) (string, error) {
+	deadline := time.Now().Add(idleCloseTime)
+	for {
+		isLast := time.Now().After(deadline)
+		reply, err := w.next.send(ctx, command, more...)
+		if err != nil || !hasConnections(reply) || isLast {
+			return reply, err
+		}
+		timing.Sleep(ctx, idleCloseTime/20)
+	}
 }
 
 // apply sends the commands of one change and stops at the first that is refused.
