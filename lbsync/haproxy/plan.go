@@ -2,16 +2,13 @@ package haproxy
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/timing"
 )
 
 // A kind of change. Changes are made in the order of their kinds: servers that take traffic are added before others are
@@ -295,7 +292,7 @@ func (p *planner) replaceReason(want *serverLine, got *runningServer) string {
 }
 
 // replace plans to delete a server and add it again, if no request uses it or waits to try it again. The server gets no requests for a
-// millisecond, so another one must take them.
+// millisecond, or for up to [idleCloseTime], so another one must take them.
 func (p *planner) replace(want *serverLine, got *runningServer, what string) {
 	reason := fmt.Sprintf("server %s: %s changed", got.ref, what)
 	if !p.sameStructure && !p.keepsOptions(want, got) {
@@ -433,80 +430,4 @@ func reasons(all []string) string {
 		kept = append(kept[:limit], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(kept, "; ")
-}
-
-// apply sends the commands of a plan. It returns how many have worked, without deletions of disabled servers, and why a
-// reload is needed for the rest. An error means that HAProxy does not answer properly.
-func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []refusedChange, err error) {
-	for _, c := range p.changes {
-		sender := a
-		if c.kind == kindReplace && len(reload) == 0 { // Otherwise a reload follows anyway.
-			sender = idleWaiter{a}
-		}
-		n, refusal, err := c.apply(ctx, sender)
-		if c.kind != kindDelete && !isReserve(c.server) { // Its removal repairs no drift.
-			made += n
-		}
-		if err != nil {
-			return made, reload, err
-		}
-		if refusal == nil {
-			cache.record(c)
-			continue
-		}
-		switch {
-		case c.kind == kindAdd && cannotAdd(refusal.reply):
-			cache.addRefusal(c.backend, refusal.reply)
-			reload = append(reload, refusedChange{c.backend, cache.refusals[c.backend]})
-		case c.kind >= kindRemove && hasConnections(refusal.reply):
-		default:
-			reload = append(reload, refusedChange{c.backend, refusal.Error()})
-		}
-	}
-	return made, reload, nil
-}
-
-// idleCloseTime is how long HAProxy may take to close the idle connections of a server in maintenance. Each thread closes its own.
-const idleCloseTime = 100 * time.Millisecond
-
-// An idleWaiter repeats a deletion for that time, as "wait srv-removable" does from HAProxy 3.0 on.
-type idleWaiter struct{ next commandSender }
-
-func (w idleWaiter) send(ctx context.Context, command string, more ...string) (string, error) {
-	deadline := time.Now().Add(idleCloseTime)
-	for {
-		isLast := time.Now().After(deadline)
-		reply, err := w.next.send(ctx, command, more...)
-		if err != nil || !hasConnections(reply) || isLast {
-			return reply, err
-		}
-		timing.Sleep(ctx, idleCloseTime/20)
-	}
-}
-
-// apply sends the commands of one change and stops at the first that is refused.
-func (c change) apply(ctx context.Context, a commandSender) (made int, refusal *replyError, err error) {
-	for i, cmd := range c.commands {
-		if passed := c.result == guard.ResultPassed; cmd.unlessPassed && passed || cmd.ifPassed && !passed {
-			continue
-		}
-		reply, err := a.send(ctx, cmd.text)
-		if err != nil {
-			return made, nil, err
-		}
-		if cmd.worked(reply) {
-			if cmd.absent == "" {
-				made++
-			}
-			continue
-		}
-		if i > 0 && c.undo != "" {
-			_, err = a.send(ctx, c.undo) // The next read of the worker shows the result.
-		}
-		if cmd.absent != "" {
-			reply = textHasConnections + "\n"
-		}
-		return made, &replyError{command: cmd.text, reply: reply}, err
-	}
-	return made, nil, nil
 }
