@@ -41,7 +41,7 @@ func TestMachineWithoutEntries(t *testing.T) {
 	if state := c.drainMachine(first, "unknown", "15s"); state != "gone" {
 		t.Errorf("where all balancers answer, an unknown machine is %s", state)
 	}
-	if state := c.drainMachine(last, late.Name, "2s"); state != "timeout" || !reaches(t.Context(), c.site.balancers[0], late) {
+	if state := c.drainMachine(last, late.Name, "2s"); state != "timeout" || !reaches(t, c.site.balancers[0], late) {
 		t.Errorf("at a node that is cut off, a machine that should get requests is %s", state)
 	}
 
@@ -52,7 +52,7 @@ func TestMachineWithoutEntries(t *testing.T) {
 	}
 	state := <-result
 	for _, b := range c.site.balancers {
-		if isServed := reaches(t.Context(), b, late); state != "gone" || isServed {
+		if isServed := reaches(t, b, late); state != "gone" || isServed {
 			t.Errorf("after the partition the machine is %s; requests from %s: %t", state, b.Name, isServed)
 		}
 	}

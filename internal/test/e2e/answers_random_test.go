@@ -257,7 +257,7 @@ func (c *troubledCluster) deploy(calm time.Time, r *rand.Rand, h *host) {
 		said = c.insist(r, back)
 		c.healthy.Add(1)
 		for _, b := range c.site.balancers {
-			if !reaches(c.t.Context(), b, h) {
+			if !reaches(c.t, b, h) {
 				c.t.Errorf("%s gets no request from %s after %s", h.Name, b.Name, said)
 			}
 		}

@@ -170,7 +170,7 @@ func (s *answersSite) reset(t *testing.T) {
 	t.Helper()
 	for _, h := range []*host{s.other, s.host} {
 		s.repair(t, h)
-		if !reaches(t.Context(), s.lb, h) {
+		if !reaches(t, s.lb, h) {
 			t.Fatalf("%s is called healthy, and gets no request", h.Name)
 		}
 	}
@@ -244,7 +244,7 @@ func (s *answersSite) verify(t *testing.T, want hostCase) {
 		}
 	}
 	before, has := s.host.Visits.Load(), s.host.Open.Load() > 0
-	reaches(t.Context(), s.lb, s.host)
+	reaches(t, s.lb, s.host)
 	if gets := s.host.Visits.Load() > before; gets != want.getsRequests || has != want.hasRequest {
 		t.Errorf("the host gets requests: %v, has one: %v", gets, has)
 	}

@@ -68,18 +68,30 @@ func (s *site) awaitPages(t *testing.T, hosts ...*host) {
 	}
 }
 
-// post sends a request that no load balancer repeats, and that a host takes some time for. It returns who has answered.
+// post sends a request that no load balancer repeats, and that a host takes some time for. It returns who has answered, or the error.
 func post(ctx context.Context, b *testsite.Balancer, lasts time.Duration) string {
 	v := testsite.Visitor{Method: http.MethodPost, Path: "/?for=" + lasts.String(), Timeout: time.Hour}
-	return v.Visit(ctx, b.Port).Result
+	visit := v.Visit(ctx, b.Port)
+	if visit.Status != http.StatusOK {
+		return visit.Result + ": " + visit.Body
+	}
+	return visit.Result
 }
 
-// reaches reports whether some of 40 requests get to a host.
-func reaches(ctx context.Context, b *testsite.Balancer, h *host) bool {
+// reaches reports whether some of 40 requests get to a host. Otherwise it logs their results, and the state of HAProxy's servers.
+func reaches(t *testing.T, b *testsite.Balancer, h *host) bool {
+	t.Helper()
+	var results []string
 	for range 40 {
-		if post(ctx, b, 0) == h.Name {
+		result := post(t.Context(), b, 0)
+		if result == h.Name {
 			return true
 		}
+		results = append(results, result)
+	}
+	t.Logf("the requests to %s have missed %s: %q", b.Name, h.Name, results)
+	if b.RuntimeSocket != "" {
+		t.Log(askSocket(b.RuntimeSocket, "show stat -1 6 -1"))
 	}
 	return false
 }
