@@ -68,26 +68,24 @@ func (s *site) awaitPages(t *testing.T, hosts ...*host) {
 	}
 }
 
-// post sends a request that no load balancer repeats, and that a host takes some time for. It returns who has answered, or the error.
-func post(ctx context.Context, b *testsite.Balancer, lasts time.Duration) string {
+// post sends a request that no load balancer repeats, and that a host takes some time for.
+func post(ctx context.Context, b *testsite.Balancer, lasts time.Duration) {
 	v := testsite.Visitor{Method: http.MethodPost, Path: "/?for=" + lasts.String(), Timeout: time.Hour}
-	visit := v.Visit(ctx, b.Port)
-	if visit.Status != http.StatusOK {
-		return visit.Result + ": " + visit.Body
-	}
-	return visit.Result
+	v.Visit(ctx, b.Port)
 }
 
-// reaches reports whether some of 40 requests get to a host. Otherwise it logs their results, and the state of HAProxy's servers.
+// reaches sends up to 40 requests to a load balancer, and reports whether a host gets one. The requests of concurrent calls count too,
+// because one caller can take all turns of a host in the round robin.
 func reaches(t *testing.T, b *testsite.Balancer, h *host) bool {
 	t.Helper()
+	v := testsite.Visitor{Method: http.MethodPost, Path: "/?tag=" + b.Name, Timeout: time.Hour}
+	before := h.Tagged(b.Name)
 	var results []string
 	for range 40 {
-		result := post(t.Context(), b, 0)
-		if result == h.Name {
+		results = append(results, v.Visit(t.Context(), b.Port).Result)
+		if h.Tagged(b.Name) > before {
 			return true
 		}
-		results = append(results, result)
 	}
 	t.Logf("the requests to %s have missed %s: %q", b.Name, h.Name, results)
 	if b.RuntimeSocket != "" {

@@ -57,7 +57,7 @@ type AppOptions struct {
 }
 
 // An App is a web application that counts its requests, and can be slow, busy, broken, hung or stopped. Its page is its name.
-// A visitor can ask for a slow page with "?for=1s", and for a download with "?download=1s".
+// A visitor can ask for a slow page with "?for=1s", and for a download with "?download=1s". With "?tag=NAME" it is counted apart.
 type App struct {
 	Name, Service string
 
@@ -78,6 +78,7 @@ type App struct {
 	server      *http.Server // nil while it is dead
 	endOverload func()
 	lastVisit   time.Time
+	tagged      map[string]int
 	behavior    behavior
 }
 
@@ -104,6 +105,7 @@ func NewApp(ctx context.Context, o AppOptions) (*App, error) {
 		workers:     make(workerPool, o.Workers),
 		addr:        net.JoinHostPort(cmp.Or(o.IP, "127.0.0.1"), o.Port),
 		endOverload: func() {},
+		tagged:      map[string]int{},
 		behavior:    behavior{condition: Dead},
 	}, nil
 }
@@ -128,6 +130,13 @@ func (a *App) LastVisit() time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lastVisit
+}
+
+// Tagged returns how many visits with a tag have arrived.
+func (a *App) Tagged(tag string) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.tagged[tag]
 }
 
 // Set changes its condition. When it dies, its open requests fail.
@@ -229,6 +238,7 @@ func (a *App) countVisit(r *http.Request) (end func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lastVisit = time.Now()
+	a.tagged[r.URL.Query().Get("tag")]++
 	return func() { a.Open.Add(-1) }
 }
 
