@@ -74,18 +74,21 @@ func post(ctx context.Context, b *testsite.Balancer, lasts time.Duration) {
 	v.Visit(ctx, b.Port)
 }
 
-// reaches sends up to 40 requests to a load balancer, and reports whether a host gets one. The requests of concurrent calls count too,
-// because one caller can take all turns of a host in the round robin.
+// reaches sends up to 40 requests to a load balancer, and reports whether one succeeds while a host counts a request. Those of concurrent
+// calls count too, because one caller can take all turns of a host in the round robin.
 func reaches(t *testing.T, b *testsite.Balancer, h *host) bool {
 	t.Helper()
 	v := testsite.Visitor{Method: http.MethodPost, Path: "/?tag=" + b.Name, Timeout: time.Hour}
 	before := h.Tagged(b.Name)
 	var results []string
 	for range 40 {
-		results = append(results, v.Visit(t.Context(), b.Port).Result)
-		if h.Tagged(b.Name) > before {
+		visit := v.Visit(t.Context(), b.Port)
+		after := h.Tagged(b.Name)
+		if after > before && visit.Status == http.StatusOK {
 			return true
 		}
+		before = after
+		results = append(results, visit.Result)
 	}
 	t.Logf("the requests to %s have missed %s: %q", b.Name, h.Name, results)
 	if b.RuntimeSocket != "" {
