@@ -17,10 +17,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/server/direct"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 	store "rollcall/registry"
 	"rollcall/registry/client"

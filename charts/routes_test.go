@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route/haproxyrules"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/route/haproxyrules"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 )

@@ -19,8 +19,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pki"
 )
 
 const shopName = "shop.example.com"

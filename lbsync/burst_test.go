@@ -7,7 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync/timing"
 )
 
@@ -70,7 +71,7 @@ func TestWaitHurriesTheFile(t *testing.T) {
 		}
 		change() // The next write is far away.
 		key, value := drain.Question("/a", "id")
-		r.registry.Set(drain.Dir, strings.TrimPrefix(key, drain.Dir+"/"), value)
+		r.registry.Set(dirs.Drains, strings.TrimPrefix(key, dirs.Drains+"/"), value)
 		time.Sleep(r.timing.Quiet)
 		if synctest.Wait(); r.file(t) != r.now() {
 			t.Errorf("the file has %q, the balancer %q", r.file(t), r.now())

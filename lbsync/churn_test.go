@@ -12,13 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/nginx"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -227,12 +228,12 @@ func TestChurnDelaysOnlyHarmlessChanges(t *testing.T) {
 		"deleted and broken":  {func(_ *testing.T, s *churnSite) { s.broken.Store(true); s.deleteVictim() }, unbatched},
 		"drains and stops":    {func(_ *testing.T, s *churnSite) { s.setVictim(`,"state":"drain"`); _ = s.victim.Close() }, unbatched},
 		"drained by a deploy": {func(_ *testing.T, s *churnSite) {
-			s.registry.Set(drain.Dir, "a/victim", drain.Mark{ID: drain.NewID()}.Value())
+			s.registry.Set(dirs.Drains, "a/victim", drain.Mark{ID: drain.NewID()}.Value())
 		}, unbatched},
 		"deleted and awaited": {func(_ *testing.T, s *churnSite) {
 			s.deleteVictim()
 			key, value := drain.Question("/a", drain.NewID())
-			s.registry.Set(drain.Dir, strings.TrimPrefix(key, drain.Dir+"/"), value)
+			s.registry.Set(dirs.Drains, strings.TrimPrefix(key, dirs.Drains+"/"), value)
 		}, unbatched},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,11 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 // confirmed returns the first report of a service that names an id.
@@ -29,7 +30,7 @@ func (r *rig) confirmed(t *testing.T, service, id string) (report reports.Report
 
 func (r *rig) ask(id string) {
 	key, value := drain.Question("/a", id)
-	r.registry.Set(drain.Dir, strings.TrimPrefix(key, drain.Dir+"/"), value)
+	r.registry.Set(dirs.Drains, strings.TrimPrefix(key, dirs.Drains+"/"), value)
 }
 
 // A balancer that has to reload confirms nothing until it runs the file.
@@ -78,7 +79,7 @@ func TestReportOfADuplicate(t *testing.T) {
 	r := newRig(t, "a")
 	r.registry.Set("/a", "fe1", "10.0.1.1")
 	r.registry.Set("/a", "fe2", "10.0.1.1")
-	r.registry.Set(drain.Dir, "a/fe1", drain.Mark{ID: "mark"}.Value())
+	r.registry.Set(dirs.Drains, "a/fe1", drain.Mark{ID: "mark"}.Value())
 	r.start(t)
 	if got := r.confirmed(t, "a", "mark").Duplicates; len(got) != 1 || got["fe1"].String() != "10.0.1.1:80" {
 		t.Error(got)
@@ -96,7 +97,7 @@ func (l laggingWatch) List(ctx context.Context, prefix string) (follow.Listing, 
 }
 
 func (l laggingWatch) Next(ctx context.Context, prefix string, index uint64) (follow.Change, error) {
-	if prefix == drain.Dir {
+	if prefix == dirs.Drains {
 		return l.Registry.Next(ctx, prefix, index)
 	}
 	<-ctx.Done()
@@ -115,7 +116,7 @@ func TestConfirmAfterANewListing(t *testing.T) {
 		r.confirmed(t, "a", "first")
 		r.registry.Set("/a", "fe2", "10.0.1.2")
 		r.ask("second")
-		r.registry.Set(drain.Dir, "a/fe9", drain.Mark{ID: "mark"}.Value()) // It has the pool decided anew meanwhile.
+		r.registry.Set(dirs.Drains, "a/fe9", drain.Mark{ID: "mark"}.Value()) // It has the pool decided anew meanwhile.
 		if report := r.confirmed(t, "a", "second"); len(report.Hosts) != 2 {
 			t.Errorf("%+v", report)
 		}
@@ -130,8 +131,8 @@ func TestConfirmMarks(t *testing.T) {
 	r.registry.Set("/a", "fe2", `{"addr":"10.0.1.2","instance_id":"i-1"}`)
 	r.registry.Set("/b", "be1", "10.0.2.1")
 	r.start(t)
-	r.registry.Set(drain.Dir, "i-1", drain.Mark{ID: "machine"}.Value())
-	r.registry.Set(drain.Dir, "b/unregistered", drain.Mark{ID: "key"}.Value())
+	r.registry.Set(dirs.Drains, "i-1", drain.Mark{ID: "machine"}.Value())
+	r.registry.Set(dirs.Drains, "b/unregistered", drain.Mark{ID: "key"}.Value())
 	if a, b := r.confirmed(t, "a", "machine"), r.confirmed(t, "b", "key"); len(a.Confirmed) != 1 || len(b.Confirmed) != 1 {
 		t.Errorf("a confirms %v, b %v", a.Confirmed, b.Confirmed)
 	}
@@ -144,7 +145,7 @@ type markListings struct {
 }
 
 func (l *markListings) List(ctx context.Context, prefix string) (follow.Listing, error) {
-	if prefix == drain.Dir {
+	if prefix == dirs.Drains {
 		l.count.Add(1)
 	}
 	return l.Registry.List(ctx, prefix)
@@ -160,11 +161,11 @@ func TestOldMarksAreNotRepeated(t *testing.T) {
 		r.registry.Set("/a", "fe1", "10.0.1.1")
 		for i := range 1000 {
 			id := "old" + strconv.Itoa(i)
-			r.registry.Set(drain.Dir, "a/"+id, drain.Mark{ID: id, At: time.Now().Add(-48 * time.Hour)}.Value())
+			r.registry.Set(dirs.Drains, "a/"+id, drain.Mark{ID: id, At: time.Now().Add(-48 * time.Hour)}.Value())
 		}
 		r.start(t)
 		for _, id := range []string{"x", "y", "z"} {
-			r.registry.Set(drain.Dir, "a/"+id, drain.Mark{ID: id, At: time.Now()}.Value())
+			r.registry.Set(dirs.Drains, "a/"+id, drain.Mark{ID: id, At: time.Now()}.Value())
 			r.confirmed(t, "a", id)
 		}
 		r.registry.Set("/a", "old999", "10.0.1.2")

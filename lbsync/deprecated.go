@@ -3,14 +3,14 @@ package lbsync
 import (
 	"context"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )

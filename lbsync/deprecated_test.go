@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
-	"rollcall/lbsync/pool"
 )
 
 type unrenderable struct {

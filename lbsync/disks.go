@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/stall"
-	"rollcall/lbsync/timing"
 )
 
 // diskProbeGap is the time between two probes of the directories that lbsync writes to.
@@ -41,7 +41,7 @@ func (t *target) watchDisks(ctx context.Context, stateDir string) {
 	if stateDir != "" {
 		dirs = append(dirs, stateDir)
 	}
-	for wasStalled := false; ctx.Err() == nil; timing.Sleep(ctx, diskProbeGap) {
+	for wasStalled := false; ctx.Err() == nil; sleep.For(ctx, diskProbeGap) {
 		var err error
 		for i := 0; i < len(dirs) && err == nil; i++ {
 			err = stall.Probe(dirs[i])

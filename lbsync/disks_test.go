@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )

@@ -6,9 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -45,7 +46,7 @@ func TestOperatorDrainsHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var registry lbtest.Registry
 		mark := drain.Mark{By: "anna@admin1", At: time.Now().Add(-time.Hour)}
-		registry.Set(drain.Dir, "a/x", mark.Value())
+		registry.Set(dirs.Drains, "a/x", mark.Value())
 		run, host := drained(t, &registry)
 		stop := run()
 		for _, value := range []string{"10.0.0.1", `{"addr":"10.0.0.1","weight":7}`, `{"addr":"10.0.0.1","state":"up"}`} {
@@ -60,17 +61,17 @@ func TestOperatorDrainsHost(t *testing.T) {
 		if h := host(); h.Verdict != guard.VerdictDraining {
 			t.Errorf("after a restart: %+v", h)
 		}
-		registry.Set(drain.Dir, "a/x", drain.Mark{Down: true}.Value())
+		registry.Set(dirs.Drains, "a/x", drain.Mark{Down: true}.Value())
 		if h := host(); h.Verdict != guard.VerdictDown || h.Reason != "drained by an operator" {
 			t.Errorf("taken from all clients: %+v", h)
 		}
-		registry.Set(drain.Dir, "a/x", mark.Value())
-		registry.Set(drain.Dir, "x", drain.Mark{Down: true}.Value())
+		registry.Set(dirs.Drains, "a/x", mark.Value())
+		registry.Set(dirs.Drains, "x", drain.Mark{Down: true}.Value())
 		if h := host(); h.Verdict != guard.VerdictDown {
 			t.Errorf("its machine is taken from all clients: %+v", h)
 		}
-		registry.Delete(drain.Dir, "x")
-		registry.Delete(drain.Dir, "a/x")
+		registry.Delete(dirs.Drains, "x")
+		registry.Delete(dirs.Drains, "a/x")
 		if h := host(); h.Verdict != guard.VerdictIn {
 			t.Errorf("at the end: %+v", h)
 		}
@@ -82,7 +83,7 @@ func TestOperatorDrainsHost(t *testing.T) {
 func TestDrainedMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var registry lbtest.Registry
-		registry.Set(drain.Dir, "i-1", drain.Mark{By: "a hook"}.Value())
+		registry.Set(dirs.Drains, "i-1", drain.Mark{By: "a hook"}.Value())
 		run, host := drained(t, &registry)
 		stop := run()
 		registry.Set("/a", "y", "10.0.0.2")
@@ -118,9 +119,9 @@ func TestDrainOfInvalidEntry(t *testing.T) {
 				want("valid", guard.VerdictIn)
 				registry.Set("/a", "x", value)
 				want("invalid", guard.VerdictHeld)
-				registry.Set(drain.Dir, "a/x", mark.Value())
+				registry.Set(dirs.Drains, "a/x", mark.Value())
 				want("drained", guard.VerdictOut)
-				registry.Delete(drain.Dir, "a/x")
+				registry.Delete(dirs.Drains, "a/x")
 			}
 		}
 	})
@@ -134,11 +135,11 @@ func TestOperatorsDrainEnds(t *testing.T) {
 		registry.Set("/a", "x", "10.0.0.1")
 		stop := run()
 		until := time.Now().Add(5 * time.Minute).UTC()
-		registry.Set(drain.Dir, "a/x", drain.Mark{Until: until}.Value())
+		registry.Set(dirs.Drains, "a/x", drain.Mark{Until: until}.Value())
 		if h := host(); h.Verdict != guard.VerdictDraining || !h.Until.Equal(until) || h.Reason != "drained by an operator until "+until.Format(time.RFC3339) {
 			t.Errorf("%+v", h)
 		}
-		registry.Fail(drain.Dir, errors.New("away"))
+		registry.Fail(dirs.Drains, errors.New("away"))
 		time.Sleep(time.Until(until) - 4*time.Second)
 		if h := host(); h.Verdict != guard.VerdictDraining {
 			t.Errorf("a second before the end: %+v", h)
@@ -156,13 +157,13 @@ func TestDrainsAreKnownBeforeHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var registry lbtest.Registry
 		registry.Set("/a", "x", "10.0.0.1")
-		registry.Fail(drain.Dir, &client.UnavailableError{})
+		registry.Fail(dirs.Drains, &client.UnavailableError{})
 		run, host := drained(t, &registry)
 		stop := run()
 		if h := host(); h.Verdict != "" {
 			t.Errorf("before the answer: %+v", h)
 		}
-		registry.Fail(drain.Dir, &client.Error{Code: client.CodeUnauthorized})
+		registry.Fail(dirs.Drains, &client.Error{Code: client.CodeUnauthorized})
 		if h := host(); h.Verdict != guard.VerdictIn {
 			t.Errorf("refused: %+v", h)
 		}
@@ -178,12 +179,12 @@ func TestDrainedHostIsNotHeld(t *testing.T) {
 				r.Expire("/a", key)
 			}
 			time.Sleep(3 * time.Second)
-			r.Set(drain.Dir, "a/x", "")
+			r.Set(dirs.Drains, "a/x", "")
 			return stop
 		},
 		"while lbsync is off": func(r *lbtest.Registry, run func() func(), stop func()) func() {
 			stop()
-			r.Set(drain.Dir, "a/x", "")
+			r.Set(dirs.Drains, "a/x", "")
 			r.Forget("/a")
 			r.Set("/a", "z", "10.0.0.4")
 			return run()
@@ -215,10 +216,10 @@ func TestDrainsOfStartingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var registry lbtest.Registry
 		registry.Set("/a", "x", "10.0.0.1")
-		registry.Set(drain.Dir, "a/x", "")
+		registry.Set(dirs.Drains, "a/x", "")
 		notReady := errors.New("not ready")
 		registry.Fail("/a", notReady)
-		registry.Fail(drain.Dir, notReady)
+		registry.Fail(dirs.Drains, notReady)
 		cfg := &config.Config{Report: config.ReportOff, Services: map[string]config.Service{"a": {Prefix: "/a", Port: 80, Probe: config.ProbeNone}}}
 		b := &balancer{path: t.TempDir() + "/balancer.cfg"}
 		s, err := lbsync.New(cfg, lbsync.Options{Targets: []lbsync.Target{{Config: b.path, Services: []string{"a"}, Driver: b}}, Source: &registry})
@@ -228,7 +229,7 @@ func TestDrainsOfStartingNode(t *testing.T) {
 		stop := lbtest.Run(t, s)
 		time.Sleep(10 * time.Second)
 		registry.Fail("/a", nil)
-		registry.Fail(drain.Dir, nil)
+		registry.Fail(dirs.Drains, nil)
 		for range 3000 {
 			time.Sleep(time.Millisecond)
 			synctest.Wait()

@@ -7,13 +7,13 @@ import (
 	"net/netip"
 	"regexp"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/certs"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )
@@ -177,7 +177,7 @@ type Target struct {
 	SetServices func(names []string, options map[string]config.Service) error
 	// Settings says what the balancer can do with the registry's settings of services, which it gets by SetServices. If it is nil, the
 	// balancer follows none.
-	Settings overlay.Resolver
+	Settings settings.Resolver
 	// Certificates takes the certificates for visitors. It may be nil.
 	Certificates certs.Outlet
 	// RouteMap takes the routes of a balancer that changes them without a reload. SetRoutes takes those of any other for the next call of

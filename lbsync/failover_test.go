@@ -10,11 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/nginx"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -63,9 +64,9 @@ func (r *rig) setState(prefix string, n int, state pool.State) {
 	mark := prefix[1:] + "/" + name
 	r.registry.Set(prefix, name, fmt.Sprint("10.0.1.", n))
 	if state == pool.Drain {
-		r.registry.Set(drain.Dir, mark, drain.Mark{ID: name}.Value())
+		r.registry.Set(dirs.Drains, mark, drain.Mark{ID: name}.Value())
 	} else {
-		r.registry.Delete(drain.Dir, mark)
+		r.registry.Delete(dirs.Drains, mark)
 	}
 }
 

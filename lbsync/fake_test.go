@@ -14,13 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 

@@ -7,8 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/route"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/feed"
@@ -29,8 +30,8 @@ func TestFeedsConfirmRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry := &lbtest.Registry{}
 		for name, target := range map[string]string{"web.test": "web", "secure.test": "secure"} {
-			registry.Set(route.Dir, name, target)
-			registry.Set(route.Dir, name+"@"+target, "")
+			registry.Set(dirs.Routes, name, target)
+			registry.Set(dirs.Routes, name+"@"+target, "")
 		}
 		cfg, err := balancers.Parse("lbsync.yaml", []byte(feedsYAML))
 		if err != nil {

@@ -7,10 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/timing"
 )
 
 // saveGap is the shortest time between two writes of a poolSaver.
@@ -39,7 +40,7 @@ func (p *poolSaver) setServices(services []*follow.Service) {
 		s.Watch(p.changed)
 	}
 	p.services.Store(&services)
-	follow.Wake(p.changed)
+	notify.Wake(p.changed)
 }
 
 // load gives the services the pools of an earlier run.
@@ -68,7 +69,7 @@ func (p *poolSaver) wasEmpty(service string) bool {
 func (p *poolSaver) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		p.save()
-		timing.Sleep(ctx, saveGap)
+		sleep.For(ctx, saveGap)
 		if p.err == nil || errors.Is(p.err, stall.ErrStalled) { // A stalled disk gets the pools without a retry.
 			select {
 			case <-p.changed:

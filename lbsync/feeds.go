@@ -7,20 +7,20 @@ import (
 	"slices"
 	"sync"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/feedsettings"
-	"rollcall/lbsync/internal/router"
-	"rollcall/lbsync/reports"
+	"rollcall/lbsync/internal/publish"
+	"rollcall/lbsync/internal/routes"
 )
 
 // feeds is what the feeds need besides the pools: the routes and settings for Traefik, and a memory of the pools that no target saves.
 type feeds struct {
-	router *router.Router // nil without routes
-	outlet *router.FeedOutlet
+	router *routes.Router // nil without routes
+	outlet *routes.FeedOutlet
 	// reports is true if no target takes routes. Otherwise the targets speak for this lbsync.
 	reports bool
 	// isLazy is true beside a target. Then the router waits for Traefik, so that it costs nothing and confirms no wait where nobody uses it.
@@ -43,7 +43,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if s.follower.Routes == nil {
 		return f
 	}
-	options := router.Options{
+	options := routes.Options{
 		Routes: s.follower.Routes, Expected: s.expectedServices, Delays: o.Timing, Log: log,
 		Report: route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes},
 	}
@@ -54,7 +54,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if s.stateDir != "" {
 		path = filepath.Join(dir, "routes")
 	}
-	f.outlet = router.ForFeeds(options, path, log)
+	f.outlet = routes.ForFeeds(options, path, log)
 	f.outlet.SetServices(cfg.Services, s.follower.All())
 	f.router = f.outlet.Router
 	return f
@@ -89,7 +89,7 @@ func (f feeds) start() {
 }
 
 // run keeps the routes and the saved pools up to date until ctx ends. The reporter may be nil.
-func (f feeds) run(ctx context.Context, reporter *reports.Reporter) {
+func (f feeds) run(ctx context.Context, reporter *publish.Reporter) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	if f.saver != nil {

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route/routetest"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/feed"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -63,7 +63,7 @@ func (s routedSite) addAppHost(t *testing.T, service, name string) *appHost {
 // reportOfKind returns a report about settings; zero if there is none.
 func (s routedSite) reportOfKind(t *testing.T, kind string) setting.Report {
 	t.Helper()
-	found, err := s.client.Get(t.Context(), setting.ReportDir(config.DefaultReport), client.GetOptions{})
+	found, err := s.client.Get(t.Context(), setting.ReportDir(dirs.Reports), client.GetOptions{})
 	if err != nil {
 		return setting.Report{}
 	}

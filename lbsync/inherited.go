@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/reports"
 )
 
 // inheritedHosts returns the hosts of a service whose entries lbsync has never seen: those of the wanted pool, and those of the applied one

@@ -16,10 +16,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/lbtest/hostile"
-	"rollcall/lbsync/pool"
 )
 
 // hostileKeys are keys as they stand in a URL's path. None of them is served, whatever its value is; those that the

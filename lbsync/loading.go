@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
 )
 
@@ -87,7 +87,7 @@ func (l *loading) updateAwaitedLocked(expected []string) {
 	awaited := map[string]bool{}
 	for _, name := range expected {
 		isFirst := l.awaited == nil || l.awaited[name]
-		if isFirst && config.IsServiceName(name) {
+		if isFirst && pool.IsServiceName(name) {
 			awaited[name] = true
 		}
 	}

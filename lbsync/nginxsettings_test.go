@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/fleet/route/routetest"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )

@@ -14,14 +14,15 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/nginx"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -220,7 +221,9 @@ func (s *drainSite) reloadHAProxy(t *testing.T) {
 	})
 }
 
-func (s *drainSite) drain(key string, mark drain.Mark) { s.registry.Set(drain.Dir, key, mark.Value()) }
+func (s *drainSite) drain(key string, mark drain.Mark) {
+	s.registry.Set(dirs.Drains, key, mark.Value())
+}
 
 // state returns whether a host is out of service, and whether lbsync says that it can be stopped.
 func (s *drainSite) state(h *countingHost) (out, gone bool) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )

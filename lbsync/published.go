@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/reach"
@@ -34,7 +35,7 @@ func (p *published) setStalled(err error) {
 	defer p.mu.Unlock()
 	if (err == nil) != (p.stalled == nil) {
 		p.stalledSince = time.Now()
-		follow.Wake(p.changed)
+		notify.Wake(p.changed)
 	}
 	p.stalled = err
 }
@@ -79,7 +80,7 @@ func (p *published) setBalancer(b *live.Balancer, o live.Outcome, delays []time.
 
 // setView publishes a view that has changed between two rounds.
 func (p *published) setView(view serving.View) {
-	defer follow.Wake(p.changed)
+	defer notify.Wake(p.changed)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.view = view
@@ -112,7 +113,7 @@ func (p *published) setReload(r live.Reload) {
 
 // setRound publishes the end of a round, with the step that has failed.
 func (p *published) setRound(step Step, err error, desired, written, applied string) {
-	defer follow.Wake(p.changed)
+	defer notify.Wake(p.changed)
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,9 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync/applied"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -59,7 +60,7 @@ func (s *site) isGone(t *testing.T, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := applied.New(c, applied.Options{Key: "/frontends/" + name, Gone: true, Min: 1, Reports: config.DefaultReport, Progress: t.Output()})
+	w, err := applied.New(c, applied.Options{Key: "/frontends/" + name, Gone: true, Min: 1, Reports: dirs.Reports, Progress: t.Output()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +180,7 @@ func TestSecondSiteGetsReports(t *testing.T) {
 	if _, err := drain.Set(t.Context(), c, "/second/far", drain.Mark{}, 0); err != nil {
 		t.Fatal(err)
 	}
-	w, err := applied.New(c, applied.Options{Key: "/second/far", Gone: true, Min: 1, Reports: config.DefaultReport, Progress: t.Output()})
+	w, err := applied.New(c, applied.Options{Key: "/second/far", Gone: true, Min: 1, Reports: dirs.Reports, Progress: t.Output()})
 	if err == nil {
 		err = w.Wait(t.Context(), waitLimit)
 	}

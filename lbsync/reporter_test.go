@@ -13,9 +13,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 func (r *rig) report(t *testing.T, service string) (reports.Report, bool) {

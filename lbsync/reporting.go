@@ -11,28 +11,31 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
-	"rollcall/lbsync/internal/router"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/lbsync/internal/publish"
+	"rollcall/lbsync/internal/routes"
 )
 
 // ErrSucceeded is the cause with which to end the context of [Syncer.Run] if another Syncer continues. Then no balancer leaves.
-var ErrSucceeded = router.ErrSucceeded
+var ErrSucceeded = routes.ErrSucceeded
 
 // reporting tells registries what the balancers serve: the own one, and those of second sites, whose hosts get requests from here, too.
 type reporting struct {
-	bySite      map[string]*reports.Reporter // see [follow.Service.RemoteSite]; "" is the own registry
-	dropped     []*reports.Reporter          // of the previous configuration, for registries that get no reports any more
+	bySite      map[string]*publish.Reporter // see [follow.Service.RemoteSite]; "" is the own registry
+	dropped     []*publish.Reporter          // of the previous configuration, for registries that get no reports any more
 	changed     chan struct{}
 	signals     []chan struct{} // of the reporters
 	endsForGood bool
 }
 
 func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
-	all := reporting{bySite: map[string]*reports.Reporter{}, changed: o.servedChanged, endsForGood: o.EndsForGood}
+	all := reporting{bySite: map[string]*publish.Reporter{}, changed: o.servedChanged, endsForGood: o.EndsForGood}
 	if cfg.Report == config.ReportOff {
 		return all
 	}
@@ -44,9 +47,9 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 	}
 	for site, source := range sources {
 		changed := make(chan struct{}, 1)
-		r := &reports.Reporter{
-			Root: cmp.Or(cfg.Report, config.DefaultReport), Put: source.Put, Reports: s.reportsFor(site),
-			Name: s.name, InstanceID: o.InstanceID, Identities: map[string]reports.Identity{}, Changed: changed, Log: o.Logger,
+		r := &publish.Reporter{
+			Root: cmp.Or(cfg.Report, dirs.Reports), Put: source.Put, Reports: s.reportsFor(site),
+			Name: s.name, InstanceID: o.InstanceID, Identities: map[string]publish.Identity{}, Changed: changed, Log: o.Logger,
 			List: func(ctx context.Context, dir string) ([]pool.Entry, error) {
 				listing, err := source.List(ctx, dir)
 				return listing.Entries, err
@@ -90,7 +93,7 @@ func (r *reporting) run(ctx context.Context) {
 		select {
 		case <-r.changed:
 			for _, signal := range r.signals {
-				follow.Wake(signal)
+				notify.Wake(signal)
 			}
 		case <-ctx.Done():
 			return

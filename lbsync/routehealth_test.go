@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/applied"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -270,7 +270,7 @@ func TestLastHostLeavesAfterItsShare(t *testing.T) {
 	blue, green := routetest.AddHost(t, s.client, "blue", "one"), routetest.AddHost(t, s.client, "green", "one")
 	mayStop := func(service string, limit time.Duration) error {
 		w, err := applied.New(s.client, applied.Options{
-			Key: "/services/" + service + "/one", Gone: true, ValueIsUnique: true, Min: 1, Reports: config.DefaultReport, Progress: io.Discard,
+			Key: "/services/" + service + "/one", Gone: true, ValueIsUnique: true, Min: 1, Reports: dirs.Reports, Progress: io.Discard,
 		})
 		if err != nil {
 			t.Fatal(err)

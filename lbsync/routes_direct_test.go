@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 )
 
 // The report names the services that get requests without a route, as the operator's files are edited and reloaded.

@@ -11,15 +11,16 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -91,7 +92,7 @@ func (s routedSite) syncer(t *testing.T) *lbsync.Syncer {
 // report returns the load balancer's; zero while it does not report.
 func (s routedSite) report(t *testing.T) (report route.Report) {
 	t.Helper()
-	if resp, err := s.client.Get(t.Context(), route.ReportDir(config.DefaultReport), client.GetOptions{}); err == nil {
+	if resp, err := s.client.Get(t.Context(), route.ReportDir(dirs.Reports), client.GetOptions{}); err == nil {
 		for _, n := range resp.Node.Nodes {
 			if r, err := route.ParseReport(n.Value); err == nil {
 				report = r
@@ -240,7 +241,7 @@ func TestBadRouteCostsOnlyItself(t *testing.T) {
 		s.shift(t, "web")
 		const hostile = "x\n}; include EVIL; #\"\\ $(EVIL);del map"
 		for _, key := range []string{"b.test" + hostile, "b.test:" + hostile, "A.test", "dir/b.test"} {
-			nodetest.Set(t, s.client, route.Dir+"/"+key, "api")
+			nodetest.Set(t, s.client, dirs.Routes+"/"+key, "api")
 		}
 		nodetest.Set(t, s.client, route.Name("a.test/api").HostKey(), "api")
 		routetest.Set(t, s.client, "other.example", "api")

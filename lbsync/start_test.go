@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 // If lbsync starts beside balancers that run, and a registry that takes a moment to start, there is nothing to warn of.
@@ -61,7 +61,7 @@ func TestOnlyServiceWithHostsGoes(t *testing.T) {
 				}
 				var members []string
 				for key, value := range r.registry.Reports() {
-					if strings.HasPrefix(key, reports.MemberDir(config.DefaultReport)+"/") {
+					if strings.HasPrefix(key, reports.MemberDir(dirs.Reports)+"/") {
 						members = append(members, value)
 					}
 				}

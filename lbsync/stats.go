@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // A Step is a part of a round that can fail.

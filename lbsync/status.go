@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
-	"rollcall/lbsync/reports"
 )
 
 // Status is what a Syncer knows and has decided, for people and for programs. Its JSON form is that of /status.

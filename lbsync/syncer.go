@@ -13,13 +13,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/internal/base/stall"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/certs"
-	"rollcall/lbsync/internal/router"
-	"rollcall/lbsync/pool"
+	"rollcall/lbsync/internal/routes"
 	"rollcall/lbsync/timing"
 )
 
@@ -67,7 +68,7 @@ type Syncer struct {
 	stateDir  string
 	follower  *follow.Follower
 	targets   []*target
-	routers   []*router.Router
+	routers   []*routes.Router
 	certs     *certs.Manager // nil unless the follower has certificates
 	feeds     feeds
 	reporting reporting
@@ -270,7 +271,7 @@ func (s *Syncer) Once(ctx context.Context) error {
 // SetSettingsFault tells the registry what is wrong with the settings on the disk; empty for nothing. Any goroutine may call it.
 func (s *Syncer) SetSettingsFault(fault string) {
 	if own := s.reporting.bySite[""]; own != nil && own.SetSettingsFault(fault) {
-		follow.Wake(s.reporting.changed)
+		notify.Wake(s.reporting.changed)
 	}
 }
 
@@ -316,7 +317,7 @@ func (s *Syncer) Succeed(previous *Syncer) {
 		} else {
 			added = append(added, t)
 		}
-		follow.Wake(t.poolChanged) // The pools may be known already.
+		notify.Wake(t.poolChanged) // The pools may be known already.
 	}
 	for _, t := range added {
 		t.readiness.isExtra = len(added) < len(s.targets)

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 func TestNothingIsWrittenBeforeTheFirstServer(t *testing.T) {

@@ -11,14 +11,16 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/stall"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/reach"
-	"rollcall/lbsync/internal/router"
+	"rollcall/lbsync/internal/routes"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
 	"rollcall/lbsync/timing"
 )
@@ -48,8 +50,8 @@ type target struct {
 	readiness      *readiness
 	expected       func() (names []string, unlisted bool) // see [Syncer.expectedServices]
 	traffic        *targetTraffic
-	router         *router.Router     // nil without routes
-	inFile         *router.FileOutlet // its outlet, if the routes are in the target's file
+	router         *routes.Router     // nil without routes
+	inFile         *routes.FileOutlet // its outlet, if the routes are in the target's file
 	certs          *certs.Balancer    // nil if it takes no certificates for visitors
 
 	// Only the goroutine that runs the phases uses what follows.
@@ -285,7 +287,7 @@ func (t *target) writeFirst(ctx context.Context, pools []pool.Pool) phase {
 		return t.fail(StepRender, err)
 	}
 	if step, err := t.file.install(ctx, text); err != nil {
-		if step == StepCheck && (t.avoid(err) || t.inFile.FindRefused(ctx, pools, router.AsCandidate)) {
+		if step == StepCheck && (t.avoid(err) || t.inFile.FindRefused(ctx, pools, routes.AsCandidate)) {
 			return t.build
 		}
 		return t.failUnlessSetting(ctx, pools, step, err)
@@ -326,7 +328,7 @@ func generation(file []byte) string {
 
 // syncServers changes the running balancer as far as possible without a reload. Its state says what else has to be done.
 func (t *target) syncServers(ctx context.Context) phase {
-	defer follow.Wake(t.published.changed)
+	defer notify.Wake(t.published.changed)
 	t.record(t.balancer.Sync(ctx, t.goal))
 	switch state, cause := t.balancer.State(); state {
 	case live.Stopped:
@@ -401,7 +403,7 @@ func (t *target) delayReload(ctx context.Context) phase {
 	case err != nil:
 		return t.check
 	case t.afterRound == nil:
-		timing.Sleep(ctx, at.Sub(now))
+		sleep.For(ctx, at.Sub(now))
 		return t.check
 	case !now.Before(at) && !t.inFile.IsAwaited():
 		at = t.balancer.BatchUntil(ctx, now, t.schedule.BatchUntil(t.schedule.firstChange, t.schedule.lastChange))

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/timing"
 )
 
 // addCertificates gives a target of a joined load balancer the certificates for visitors.
@@ -37,7 +37,7 @@ func (s *Syncer) addCertificates(t *target, cfg *config.Config, o Options) error
 	t.certs = s.certs.Add(certs.BalancerOptions{
 		Outlet: t.conf.Certificates, Report: report, Log: t.log, OpenPorts: t.openPorts,
 		IsStopped:   func() bool { return t.published.latestStatus().Stopped },
-		OnReloadDue: func() { follow.Wake(t.poolChanged) },
+		OnReloadDue: func() { notify.Wake(t.poolChanged) },
 	})
 	return nil
 }
@@ -70,7 +70,7 @@ func (t *target) requireCertificateReload(ctx context.Context) bool {
 		*at = t.balancer.NextReload(time.Now())
 	}
 	if t.afterRound == nil {
-		timing.Sleep(ctx, time.Until(*at))
+		sleep.For(ctx, time.Until(*at))
 	}
 	if time.Now().Before(*at) {
 		if t.schedule.wakeAt.IsZero() {

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/internal/live"
-	"rollcall/lbsync/pool"
 )
 
 // A targetFile is the file of a target, with the candidate that may replace it.

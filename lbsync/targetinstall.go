@@ -8,7 +8,7 @@ import (
 
 	"rollcall/internal/base/stall"
 	"rollcall/lbsync/internal/live"
-	"rollcall/lbsync/internal/router"
+	"rollcall/lbsync/internal/routes"
 )
 
 // The phases that check a target's file, put it in place and have the balancer load it, see [phase].
@@ -54,7 +54,7 @@ func (t *target) checked(ctx context.Context, err error) phase {
 func (t *target) findRefused(ctx context.Context, cause error) bool {
 	return t.avoid(cause) ||
 		t.findRefusedSettings(ctx, t.wanted.pools, cause) ||
-		t.inFile.FindRefused(ctx, t.wanted.pools, router.AsCandidate) ||
+		t.inFile.FindRefused(ctx, t.wanted.pools, routes.AsCandidate) ||
 		t.findRefusedEntries(ctx, cause)
 }
 
@@ -77,7 +77,7 @@ func (t *target) replace(ctx context.Context) phase {
 	t.balancer.FileReplaced()
 	if err := t.conf.Driver.CheckInstalled(context.WithoutCancel(ctx)); err != nil {
 		undoErr := t.file.takeBack(t.file.Undo)
-		if undoErr == nil && t.inFile.FindRefused(ctx, t.goal.Pools, router.InPlace) {
+		if undoErr == nil && t.inFile.FindRefused(ctx, t.goal.Pools, routes.InPlace) {
 			return t.build // Without them.
 		}
 		return t.fail(StepCheck, errors.Join(err, undoErr))

@@ -1,9 +1,9 @@
 package lbsync
 
 import (
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/reach"
-	"rollcall/lbsync/pool"
 )
 
 // hostsToProbe returns those that a balancer without checks has in service, or is about to get. So a new host has its result by the end of

@@ -6,34 +6,34 @@ import (
 	"maps"
 	"slices"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/internal/router"
-	"rollcall/lbsync/pool"
+	"rollcall/lbsync/internal/routes"
 )
 
 // A RouteMap is a file of routes whose entries a running balancer takes without a reload.
-type RouteMap = router.Map
+type RouteMap = routes.Map
 
 // RouteStatus is what a balancer does with the routes.
-type RouteStatus = router.Status
+type RouteStatus = routes.Status
 
 // addRouter gives a target that takes routes its router.
 func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	if s.follower.Routes == nil || t.conf.RouteMap == nil && t.conf.SetRoutes == nil {
 		return
 	}
-	options := router.Options{
+	options := routes.Options{
 		Routes: s.follower.Routes, Expected: s.expectedServices, Delays: o.Timing, Log: t.log,
 		Observe: t.published.seen, Failing: t.conf.Failing,
 		Report: route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}, TookEffect: o.servedChanged,
 	}
 	options.IsLoaded = t.isLoaded
 	if t.conf.RouteMap != nil {
-		t.router = router.ForMap(options, t.conf.RouteMap, configfile.Options{StateDir: o.StateDir, Adopt: o.Adopt, Log: t.log})
+		t.router = routes.ForMap(options, t.conf.RouteMap, configfile.Options{StateDir: o.StateDir, Adopt: o.Adopt, Log: t.log})
 	} else {
-		t.inFile = router.ForFile(options, router.Target{
+		t.inFile = routes.ForFile(options, routes.Target{
 			File: t.file.File, Changed: t.poolChanged, Failure: func() string { return t.published.latestStatus().Error },
 			SetRoutes: t.conf.SetRoutes, CheckRules: t.conf.CheckRouteRules, DirectServices: t.driver.DirectServices, NewTrial: t.newRouteTrial,
 		})
@@ -43,7 +43,7 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	s.routers = append(s.routers, t.router)
 }
 
-// expectedServices implements [router.Options].Expected.
+// expectedServices implements [routes.Options].Expected.
 func (s *Syncer) expectedServices() (names []string, unlisted bool) {
 	configured := *s.configured.Load()
 	directories, isComplete := s.follower.Directories()
@@ -71,15 +71,15 @@ func (t *target) avoid(refusal error) bool {
 	return true
 }
 
-// newRouteTrial implements [router.Target].NewTrial. After a check in place, it puts the last good file back.
-func (t *target) newRouteTrial(ctx context.Context, pools []pool.Pool, at router.Stage) func() error {
+// newRouteTrial implements [routes.Target].NewTrial. After a check in place, it puts the last good file back.
+func (t *target) newRouteTrial(ctx context.Context, pools []pool.Pool, at routes.Stage) func() error {
 	t.wanted.refused.DropTrial()
 	return func() error {
 		text, err := t.conf.Driver.Render(pools)
 		switch {
 		case err != nil:
 			return err
-		case at == router.AsCandidate:
+		case at == routes.AsCandidate:
 			return t.file.Try(ctx, text)
 		}
 		t.file.Remember(text, pools)

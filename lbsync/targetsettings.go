@@ -4,23 +4,25 @@ import (
 	"context"
 	"fmt"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
-	"rollcall/lbsync/internal/overlay"
-	"rollcall/lbsync/pool"
+	"rollcall/lbsync/internal/settings"
 )
 
 // targetSettings bring the registry's settings of services into a target's file. Only the target's goroutine changes them.
 type targetSettings struct {
 	registry *follow.Settings
-	planner  *overlay.Planner
-	reporter *overlay.Reporter
-	plan     *overlay.Plan // of the goal
-	planFrom *overlay.Registry
-	inDriver overlay.Table
+	planner  *settings.Planner
+	reporter *settings.Reporter
+	plan     *settings.Plan // of the goal
+	planFrom *settings.Registry
+	inDriver settings.Table
 }
 
 func (s *Syncer) addSettings(t *target, cfg *config.Config) {
@@ -30,8 +32,8 @@ func (s *Syncer) addSettings(t *target, cfg *config.Config) {
 	}
 	t.settings = targetSettings{
 		registry: s.follower.Settings,
-		planner:  overlay.NewPlanner(resolver, t.conf.Config, t.conf.Services, cfg),
-		reporter: overlay.NewReporter(setting.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}),
+		planner:  settings.NewPlanner(resolver, t.conf.Config, t.conf.Services, cfg),
+		reporter: settings.NewReporter(setting.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}),
 	}
 	s.follower.Settings.Watch(t.poolChanged)
 }
@@ -54,10 +56,10 @@ func (s *Syncer) settingsFiles() (paths []string) {
 
 // useSaved takes the settings that an earlier run has applied.
 func (s *targetSettings) useSaved(saved map[string]configfile.SavedPool) {
-	applied := overlay.Table{}
+	applied := settings.Table{}
 	for service, p := range saved {
 		for name, value := range p.Settings {
-			applied.Set(overlay.Place{Service: service, Name: name}, setting.ParseEntry(service+"/"+string(name), value).Value)
+			applied.Set(settings.Place{Service: service, Name: name}, setting.ParseEntry(service+"/"+string(name), value).Value)
 		}
 	}
 	s.planner.UseSaved(applied)
@@ -87,7 +89,7 @@ func (t *target) takeSettings() error {
 }
 
 // giveSettings voids the goal if the driver had other settings.
-func (t *target) giveSettings(values overlay.Table) error {
+func (t *target) giveSettings(values settings.Table) error {
 	s := &t.settings
 	if values.Equal(s.inDriver) {
 		return nil
@@ -120,7 +122,7 @@ func (t *target) findRefusedSettings(ctx context.Context, pools []pool.Pool, cau
 	given := s.inDriver
 	goal := t.goal
 	plan := s.planner.Plan(s.registry.Snapshot())
-	refused := s.planner.FindRefused(plan, func(values overlay.Table) bool { return t.trySettings(ctx, pools, values) == nil })
+	refused := s.planner.FindRefused(plan, func(values settings.Table) bool { return t.trySettings(ctx, pools, values) == nil })
 	if err := t.giveSettings(given); err == nil {
 		t.goal = goal
 	}
@@ -133,7 +135,7 @@ func (t *target) findRefusedSettings(ctx context.Context, pools []pool.Pool, cau
 	return len(refused) > 0
 }
 
-func (t *target) trySettings(ctx context.Context, pools []pool.Pool, values overlay.Table) error {
+func (t *target) trySettings(ctx context.Context, pools []pool.Pool, values settings.Table) error {
 	t.wanted.refused.DropTrial()
 	if err := t.giveSettings(values); err != nil {
 		return err
@@ -154,14 +156,14 @@ func (t *target) confirmSettings() {
 	if revised == s.plan || revised.Followed.Equal(s.plan.Followed) {
 		s.plan = revised
 	} else {
-		follow.Wake(t.poolChanged)
+		notify.Wake(t.poolChanged)
 	}
 	if seen.LacksFile {
 		return
 	}
 	isStopped := seen.State == live.Stopped
 	isVerified := seen.State == live.Current || seen.RunsFile || isStopped
-	s.reporter.Observe(overlay.Observation{Plan: s.plan, Stopped: isStopped, Unverified: !isVerified})
+	s.reporter.Observe(settings.Observation{Plan: s.plan, Stopped: isStopped, Unverified: !isVerified})
 }
 
 // confirmSettingsWithoutHosts answers for a target that writes nothing until its first host.
@@ -171,7 +173,7 @@ func (t *target) confirmSettingsWithoutHosts() {
 		return
 	}
 	t.settings.reporter.SetError("")
-	t.settings.reporter.Observe(overlay.Observation{Plan: t.settings.plan, AwaitsHost: true})
+	t.settings.reporter.Observe(settings.Observation{Plan: t.settings.plan, AwaitsHost: true})
 }
 
 // reportSettingsError leaves out the error itself, because the load balancer's check may quote a secret.
@@ -182,7 +184,7 @@ func (t *target) reportSettingsError(failed Step) {
 	case seen.LacksFile:
 		reason = seen.IncompleteReason
 	case t.settings.registry.IsUnreadable():
-		reason = "lbsync cannot read " + setting.Dir + "; see its log"
+		reason = "lbsync cannot read " + dirs.Settings + "; see its log"
 	case failed == StepRuntime && seen.State == live.Stopped:
 	case failed != "":
 		reason = fmt.Sprintf("lbsync fails at the step %q; see its log", failed)

@@ -11,12 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -46,7 +47,7 @@ func (d *settingsDriver) CheckCandidate(ctx context.Context, path string) error 
 }
 
 func (d *settingsDriver) Resolve(service string, own config.Service, wanted setting.Values) setting.States {
-	return overlay.Resolve(service, own, wanted)
+	return settings.Resolve(service, own, wanted)
 }
 
 func (d *settingsDriver) Revision() uint64 { return 0 }
@@ -78,7 +79,7 @@ func playSettings(t *testing.T, play func(r settingsRig)) {
 	})
 }
 
-func (r settingsRig) set(key, value string) { r.registry.Set(setting.Dir, key, value) }
+func (r settingsRig) set(key, value string) { r.registry.Set(dirs.Settings, key, value) }
 
 // settlesAt checks what the load balancer runs when all has come to rest.
 func (r settingsRig) settlesAt(want string) {
@@ -101,7 +102,7 @@ func (r settingsRig) wantBalance(want setting.State) {
 func (r *rig) settingsReport() setting.Report {
 	for key, text := range r.registry.Reports() {
 		report, err := setting.ParseReport(text)
-		if err == nil && path.Dir(key) == setting.ReportDir(config.DefaultReport) {
+		if err == nil && path.Dir(key) == setting.ReportDir(dirs.Reports) {
 			return report
 		}
 	}
@@ -115,10 +116,10 @@ var (
 
 func TestSettingsComeBeforeTheFirstHost(t *testing.T) {
 	playSettings(t, func(r settingsRig) {
-		r.registry.Fail(setting.Dir, errUnreachable)
+		r.registry.Fail(dirs.Settings, errUnreachable)
 		r.start(r.t)
 		r.settlesAt("")
-		r.registry.Fail(setting.Dir, nil)
+		r.registry.Fail(dirs.Settings, nil)
 		r.settlesAt("a 1 leastconn")
 		if r.reloads() != 1 {
 			r.t.Errorf("%d reloads, want 1", r.reloads())
@@ -128,7 +129,7 @@ func TestSettingsComeBeforeTheFirstHost(t *testing.T) {
 
 func TestUnreachableSettingsHoldUpHostsOnlyBriefly(t *testing.T) {
 	playSettings(t, func(r settingsRig) {
-		r.registry.Fail(setting.Dir, errBroken)
+		r.registry.Fail(dirs.Settings, errBroken)
 		r.start(r.t)
 		r.settlesAt("")
 		time.Sleep(8 * time.Second)
@@ -138,13 +139,13 @@ func TestUnreachableSettingsHoldUpHostsOnlyBriefly(t *testing.T) {
 
 func TestForbiddenSettingsHoldUpNoHost(t *testing.T) {
 	playSettings(t, func(r settingsRig) {
-		r.registry.Fail(setting.Dir, &client.Error{Status: 401, Code: client.CodeUnauthorized})
+		r.registry.Fail(dirs.Settings, &client.Error{Status: 401, Code: client.CodeUnauthorized})
 		r.start(r.t)
 		r.settlesAt("a 1")
 		if r.settingsReport().Error == "" {
 			r.t.Error("the report does not say that the settings cannot be read")
 		}
-		r.registry.Fail(setting.Dir, nil)
+		r.registry.Fail(dirs.Settings, nil)
 		r.settlesAt("a 1 leastconn")
 		if reason := r.settingsReport().Error; reason != "" {
 			r.t.Errorf("the report still says %q", reason)
@@ -170,13 +171,13 @@ func TestSettingsOutlastRestarts(t *testing.T) {
 		stop()
 
 		r.registry.Fail("/a", errUnreachable)
-		r.registry.Fail(setting.Dir, errUnreachable)
+		r.registry.Fail(dirs.Settings, errUnreachable)
 		stop = r.start(r.t)
 		r.settlesAt("a 1 leastconn")
 
-		r.registry.Forget(setting.Dir)
+		r.registry.Forget(dirs.Settings)
 		r.registry.Fail("/a", nil)
-		r.registry.Fail(setting.Dir, nil)
+		r.registry.Fail(dirs.Settings, nil)
 		r.settlesAt("a 1 leastconn")
 		r.wantBalance(keptLeastConn)
 		stop()
@@ -189,7 +190,7 @@ func TestSettingsOutlastRestarts(t *testing.T) {
 
 func TestNoFileIsSavedBeforeTheFirstSetting(t *testing.T) {
 	playSettings(t, func(r settingsRig) {
-		r.registry.Forget(setting.Dir)
+		r.registry.Forget(dirs.Settings)
 		r.start(r.t)
 		r.settlesAt("a 1")
 		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(r.path), "*settings")); left != nil {
@@ -202,7 +203,7 @@ func TestSettingsOutlastAReloadWithoutTheRegistry(t *testing.T) {
 	playSettings(t, func(r settingsRig) {
 		stop := r.start(r.t)
 		r.settlesAt("a 1 leastconn")
-		r.registry.Fail(setting.Dir, errUnreachable)
+		r.registry.Fail(dirs.Settings, errUnreachable)
 		previous := r.syncer
 		stop()
 		r.renew(r.t).Succeed(previous)
@@ -224,7 +225,7 @@ func TestInvalidSettingKeepsItsLastGoodValue(t *testing.T) {
 		r.start(r.t)
 		r.settlesAt("a 1 leastconn h2c")
 		r.wantBalance(keptLeastConn)
-		r.registry.Delete(setting.Dir, "a/balance")
+		r.registry.Delete(dirs.Settings, "a/balance")
 		r.settlesAt("a 1 h2c")
 	})
 }
@@ -294,7 +295,7 @@ func TestRefusedSettingKeepsItsPreviousValueAfterARestart(t *testing.T) {
 
 func (r settingsRig) failRegistry(err error) {
 	r.registry.Fail("/a", err)
-	r.registry.Fail(setting.Dir, err)
+	r.registry.Fail(dirs.Settings, err)
 }
 
 func (r settingsRig) must(err error) {
@@ -326,7 +327,7 @@ func TestAppliedSettingDoesNotOutlastItsDeletion(t *testing.T) {
 		stop := r.start(r.t)
 		r.settlesAt("a 1 leastconn")
 		r.breakAt(lbsync.StepCheck, errBroken)
-		r.registry.Delete(setting.Dir, "a/balance")
+		r.registry.Delete(dirs.Settings, "a/balance")
 		r.settlesAt("a 1 leastconn")
 		stop()
 		r.breakAt(lbsync.StepCheck, nil)

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/lbtest"
 )
 

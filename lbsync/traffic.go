@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/timing"
 )
 
 // A TrafficCounter is a [Driver] whose balancer counts requests.
@@ -75,7 +75,7 @@ func (s *Syncer) countTraffic(ctx context.Context, t *target) {
 		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
 			s.publishTraffic(ctx, t)
 		}
-		timing.Sleep(ctx, pause)
+		sleep.For(ctx, pause)
 	}
 }
 

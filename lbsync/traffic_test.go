@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 )
 
 // Counters of many servers are read less often, but always before the summary expires.

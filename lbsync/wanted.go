@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/live"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/refused"
 )
 

@@ -3,8 +3,8 @@ package lbsync
 import (
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // The hosts of a service that is gone must not come back after a restart.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func serversAt(net string, n int) (servers []pool.Server) {

@@ -19,8 +19,9 @@ import (
 
 	"rollcall/gossip"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
 	"rollcall/internal/lbsyncd/sitecerts"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
@@ -29,7 +30,6 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/disk"
 	"rollcall/registry/httpapi"

@@ -9,13 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -226,8 +226,8 @@ func TestStatusKnowsThePreviousTarget(t *testing.T) {
 	}
 	r := route.Report{Name: "lb1", Config: "h.cfg", Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}, Services: []string{"blue", "green"}}
 	counts := traffic.Summary{Name: "lb1", Config: "h.cfg", Services: map[string]traffic.Service{"green": {Verdict: traffic.Failing}}}
-	nodetest.Set(t, f.Client, r.Key(config.DefaultReport), r.Text())
-	nodetest.Set(t, f.Client, counts.Key(config.DefaultReport), counts.Text())
+	nodetest.Set(t, f.Client, r.Key(dirs.Reports), r.Text())
+	nodetest.Set(t, f.Client, counts.Key(dirs.Reports), counts.Text())
 	for _, target := range []string{"blue", "green", "green"} {
 		nodetest.Set(t, f.Client, route.Name("a.test").Key(), target)
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/hoststate"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi/difftest"
 )
@@ -69,7 +69,7 @@ func (f fleet) put(name string, ttl time.Duration, r reports.Report) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	key := reports.Dir(config.DefaultReport, r.Prefix) + "/" + name + ".0a1b2c3d"
+	key := reports.Dir(dirs.Reports, r.Prefix) + "/" + name + ".0a1b2c3d"
 	if _, err := f.Set(f.t.Context(), key, string(value), client.SetOptions{TTL: ttl}); err != nil {
 		f.t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/ops/drains"
 )
 
 func newBalancersCommand(app *cli) *cobra.Command {
@@ -58,7 +58,7 @@ func forgetBalancers(ctx context.Context, w io.Writer, src snapshot.Source, all 
 		return fmt.Errorf("%s is still reporting; stop it first, or forget it by its ID", text.Printable(which))
 	}
 	for _, e := range named {
-		if err := maintenance.Forget(ctx, src.Client, e.Keys...); err != nil {
+		if err := drains.Forget(ctx, src.Client, e.Keys...); err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "%s: forgotten\n", text.Printable(e.ID))
@@ -72,7 +72,7 @@ func forgetOffBalancer(ctx context.Context, w io.Writer, src snapshot.Source, na
 	if i < 0 {
 		return cmp.Or(err, fmt.Errorf(`load balancer %q not found; run "registry balancers" for a list`, name))
 	}
-	if err := maintenance.Forget(ctx, src.Client, all[i].Keys...); err != nil {
+	if err := drains.Forget(ctx, src.Client, all[i].Keys...); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(w, "%s: forgotten\n", text.Printable(name))

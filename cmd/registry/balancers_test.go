@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -22,8 +22,8 @@ import (
 func enrolMember(t *testing.T, nodeURL string, m reports.Member) string {
 	t.Helper()
 	m.Config, m.Prefixes = "/lb.cfg", []string{"/web"}
-	nodetest.Set(t, nodetest.NewClient(t, nodeURL), m.Key(config.DefaultReport), m.Text())
-	return m.Key(config.DefaultReport)
+	nodetest.Set(t, nodetest.NewClient(t, nodeURL), m.Key(dirs.Reports), m.Text())
+	return m.Key(dirs.Reports)
 }
 
 // The command, the page and the gauge agree on who is silent, and the first two forget.

@@ -12,8 +12,8 @@ import (
 
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/settings"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 func newClusterInitCommand(app *cli) *cobra.Command {

@@ -13,14 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/maintenance"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/drains"
 	"rollcall/registry/client"
 )
 
 func newDrainCommand(app *cli) *cobra.Command {
 	var flags overviewFlags
-	var opts maintenance.DrainOptions
+	var opts drains.DrainOptions
 	var cutAfter time.Duration
 	cmd := &cobra.Command{
 		Use:        "drain HOST",
@@ -72,7 +72,7 @@ CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
 	return newHostCommand(app, cmd, &flags.keyFlags)
 }
 
-func drainedUntil(r maintenance.Result) string {
+func drainedUntil(r drains.Result) string {
 	if end := drain.Parse(r.Response.Node.Value).Until; !end.IsZero() {
 		return "drained until " + end.Format(time.RFC3339)
 	}
@@ -81,7 +81,7 @@ func drainedUntil(r maintenance.Result) string {
 
 func newUndrainCommand(app *cli) *cobra.Command {
 	var flags overviewFlags
-	var opts maintenance.UndrainOptions
+	var opts drains.UndrainOptions
 	cmd := &cobra.Command{
 		Use:        "undrain HOST",
 		SuggestFor: []string{"uncordon", "enable", "resume"},
@@ -106,7 +106,7 @@ keys, except those of a running deploy. With --all it ends all of them.`,
 			case opts.Reason != "" && opts.All:
 				return &usageError{cmd: cmd, err: errors.New("--reason and --all are mutually exclusive")}
 			}
-			o, err := app.newOperator(&flags, maintenance.Result.Undrained)
+			o, err := app.newOperator(&flags, drains.Result.Undrained)
 			if err != nil {
 				return err
 			}
@@ -122,9 +122,9 @@ keys, except those of a running deploy. With --all it ends all of them.`,
 }
 
 // newOperator returns the user of the command, who is shown each result in words or as JSON.
-func (app *cli) newOperator(flags *overviewFlags, words func(maintenance.Result) string) (*maintenance.Operator, error) {
+func (app *cli) newOperator(flags *overviewFlags, words func(drains.Result) string) (*drains.Operator, error) {
 	src, err := flags.source(app)
-	done := func(r maintenance.Result) error {
+	done := func(r drains.Result) error {
 		show := func(w io.Writer, _ *client.Response) error {
 			_, err := fmt.Fprintln(w, text.Printable(r.Key+": "+words(r)))
 			return err
@@ -134,7 +134,7 @@ func (app *cli) newOperator(flags *overviewFlags, words func(maintenance.Result)
 		}
 		return flags.print(app.stdout, r.Response, show)
 	}
-	return &maintenance.Operator{Source: src, Name: operator(), Progress: app.stderr, Done: done}, err
+	return &drains.Operator{Source: src, Name: operator(), Progress: app.stderr, Done: done}, err
 }
 
 // operator names who runs the command, as in anna@admin1.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
 )
 
 // The time of --cut-after is rounded up to seconds, and sticky clients must not come back after the cut.

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
 

@@ -13,11 +13,11 @@ import (
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/explain"
 	"rollcall/internal/cli/settings"
-	"rollcall/internal/fleet/certifying"
-	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/tuning"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/ops/certs"
+	"rollcall/internal/ops/routes"
+	"rollcall/internal/ops/services"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync"
 	"rollcall/registry/backup"
@@ -113,9 +113,9 @@ func (app *cli) withConnectionHint(err error) error {
 func exitCode(err error) int {
 	own, hasCode := errors.AsType[*codeError](err)
 	timeout, isTimeout := errors.AsType[*wait.Error](err)
-	_, isRouteRefused := errors.AsType[*routing.RefusedError](err)
-	_, isSettingRefused := errors.AsType[*tuning.RefusedError](err)
-	_, isHTTPSRefused := errors.AsType[*certifying.RefusedError](err)
+	_, isRouteRefused := errors.AsType[*routes.RefusedError](err)
+	_, isSettingRefused := errors.AsType[*services.RefusedError](err)
+	_, isHTTPSRefused := errors.AsType[*certs.RefusedError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isRefused := errors.AsType[*client.Error](err)

@@ -11,10 +11,10 @@ import (
 
 	"rollcall/internal/cli/explain"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // fakeState is an lbsync with a status from the test.

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // The hosts answer all requests, while certificates expire.
@@ -27,7 +27,7 @@ func goldenCertificates(t *testing.T) {
 		c := ca.Issue(time.Unix(0, 0), end, string(name)).Stored(https.Origin{Stored: time.Now(), IsUploaded: true})
 		g.set(name.Key(https.UploadedDir), c.Text())
 		report.Sites[name] = https.Served{ID: c.ID(), Expires: end.Unix(), Redirects: true}
-		g.set(report.Key(config.DefaultReport), report.Text())
+		g.set(report.Key(dirs.Reports), report.Text())
 	}
 	g.set(route.Name("shop.test").Key(), "green")
 	g.set(route.Name("plain.test").Key(), "green")
@@ -49,11 +49,11 @@ func goldenCertificates(t *testing.T) {
 
 func goldenSecretCertificates(t *testing.T) {
 	t.Helper()
-	g := newGolden(t, node.Config{Access: writeGoldenRules(t), SecretPrefix: []string{https.Dir}})
+	g := newGolden(t, node.Config{Access: writeGoldenRules(t), SecretPrefix: []string{dirs.HTTPS}})
 	expired := httpstest.NewCA("Test CA").Issue(time.Unix(0, 0), time.Unix(1, 0), "old.test").Stored(https.Origin{IsUploaded: true})
 	g.set(https.Name("old.test").Key(https.UploadedDir), expired.Text())
 	report := https.Report{Name: "lb1", Config: goldenConfig}
-	g.set(report.Key(config.DefaultReport), report.Text())
+	g.set(report.Key(dirs.Reports), report.Text())
 	for _, role := range []string{"admin", "reader"} {
 		g.logIn(role)
 		g.run("status")

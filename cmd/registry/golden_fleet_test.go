@@ -13,13 +13,13 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -75,7 +75,7 @@ func (g *golden) report(name, prefix string, hosts ...string) reports.Report {
 
 // publish writes a report that never changes.
 func (g *golden) publish(r reports.Report) {
-	if key := reports.Dir(config.DefaultReport, r.Prefix) + "/" + r.Name + "." + goldenMember; g.values[key] != r.Text() {
+	if key := reports.Dir(dirs.Reports, r.Prefix) + "/" + r.Name + "." + goldenMember; g.values[key] != r.Text() {
 		g.set(key, r.Text())
 	}
 }
@@ -87,23 +87,23 @@ func (g *golden) enroll(r reports.Report) {
 
 func (g *golden) changeMember(name string, change func(*reports.Member)) {
 	m := reports.Member{ID: goldenMember, Name: name, Config: goldenConfig}
-	if known, err := reports.ParseMember(g.values[m.Key(config.DefaultReport)]); err == nil {
+	if known, err := reports.ParseMember(g.values[m.Key(dirs.Reports)]); err == nil {
 		m = known
 	}
 	change(&m)
-	g.set(m.Key(config.DefaultReport), m.Text())
+	g.set(m.Key(dirs.Reports), m.Text())
 }
 
 // route writes the route report of a load balancer.
 func (g *golden) route(r route.Report) {
 	g.changeMember(r.Name, func(m *reports.Member) { m.Routes = true })
-	g.set(r.Key(config.DefaultReport), r.Text())
+	g.set(r.Key(dirs.Reports), r.Text())
 }
 
 // count writes the traffic summary of lb1.
 func (g *golden) count(services map[string]traffic.Service) {
 	summary := traffic.Summary{Name: "lb1", Config: goldenConfig, Member: goldenMember, Services: services}
-	g.set(traffic.Dir(config.DefaultReport)+"/lb1."+goldenMember, summary.Text())
+	g.set(traffic.Dir(dirs.Reports)+"/lb1."+goldenMember, summary.Text())
 }
 
 // follow publishes a report that obeys drain marks, and confirms them and questions if it is a member's.
@@ -118,7 +118,7 @@ func (g *golden) follow(r reports.Report) {
 // answer brings the reports of [golden.follow] up to date.
 func (g *golden) answer() {
 	marks := map[string]string{}
-	if resp, err := g.client.Get(context.Background(), drain.Dir, client.GetOptions{Recursive: true}); err == nil {
+	if resp, err := g.client.Get(context.Background(), dirs.Drains, client.GetOptions{Recursive: true}); err == nil {
 		for todo := resp.Node.Nodes; len(todo) > 0; todo = append(todo[1:], todo[0].Nodes...) {
 			if !todo[0].Dir {
 				marks[todo[0].Key] = todo[0].Value

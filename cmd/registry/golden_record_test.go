@@ -17,9 +17,9 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 	"golang.org/x/net/html"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // followSettings has a load balancer report the registry's settings for blue and green, and answer questions. The states that it does not
@@ -23,18 +23,18 @@ func (g *golden) followSettings(name string, own map[string]setting.State) {
 		if others != nil {
 			others()
 		}
-		files, _ := snapshot.Source{Client: g.client}.List(context.Background(), setting.Dir)
+		files, _ := snapshot.Source{Client: g.client}.List(context.Background(), dirs.Settings)
 		entries := snapshot.NewSettings(files, nil, nil).Entries
 		r := setting.Report{Name: name, Kind: "haproxy", Config: goldenConfig, Member: goldenMember, Answers: map[string]setting.Answer{}}
 		for _, service := range []string{"blue", "green"} {
 			r.Groups = append(r.Groups, setting.Group{Services: []string{service}, States: goldenStates(service, entries.Values(service), own)})
 		}
 		for _, f := range files {
-			if service, id, isQuestion := setting.ParseQuestion(strings.TrimPrefix(f.Key, setting.Dir+"/")); isQuestion {
+			if service, id, isQuestion := setting.ParseQuestion(strings.TrimPrefix(f.Key, dirs.Settings+"/")); isQuestion {
 				r.Answers[id] = setting.Answer{Registry: entries.Values(service), States: r.StatesOf(service)}
 			}
 		}
-		g.set(r.Key(config.DefaultReport), r.Text())
+		g.set(r.Key(dirs.Reports), r.Text())
 	}
 	g.afterWrite()
 }
@@ -111,7 +111,7 @@ func goldenServiceWait(t *testing.T) {
 	nginx.Member = ""
 	g.publish(nginx)
 	feed := route.Report{Name: "old3", Kind: route.KindFeed, Services: []string{"green"}}
-	g.set(feed.Key(config.DefaultReport), feed.Text())
+	g.set(feed.Key(dirs.Reports), feed.Text())
 	g.run("service set green --sticky cookie --response-timeout 5m --http-check /up", "service set green --balance source --wait 1h")
 	g.run("service unset green balance --wait 1h", "service set blue --sticky cookie --wait 1h")
 	g.note("lb3 is silent, and so is an older one with blue.")
@@ -121,7 +121,7 @@ func goldenServiceWait(t *testing.T) {
 	g.note("lb3 vanishes.")
 	follow := g.afterWrite
 	g.afterWrite = func() {
-		nodetest.Remove(t, g.client, reports.Member{Name: "lb3", ID: goldenMember}.Key(config.DefaultReport))
+		nodetest.Remove(t, g.client, reports.Member{Name: "lb3", ID: goldenMember}.Key(dirs.Reports))
 		g.afterWrite = follow
 	}
 	g.run("service set blue --sticky cookie --wait 1500ms")

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 // TestGolden compares what commands, Prometheus discovery and the page say about fixed keys with the files in testdata/golden.
@@ -76,7 +76,7 @@ func goldenSilent(t *testing.T) {
 	g := newGoldenWeb(t)
 	g.enroll(g.report("lb2", goldenWeb))
 	absence := reports.Absence{Name: "lb3", Config: goldenConfig, Prefixes: goldenWeb, Since: time.Now().Add(-time.Minute)}
-	g.set(absence.Key(config.DefaultReport), absence.Text())
+	g.set(absence.Key(dirs.Reports), absence.Text())
 	g.doubt()
 	g.run("balancers --forget lb1", "balancers --forget lb2", "balancers --forget lb3", "applied web1 --gone", "status")
 }

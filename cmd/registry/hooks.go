@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/base/text"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/server/node"
-	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 )
 
@@ -87,7 +87,7 @@ func (f *hooksFlags) validate() error {
 	switch isOfAWS := f.command == "" && f.namespace == ""; {
 	case isOfAWS && f.queue == "" && f.group == "" && f.balancers == "":
 		return errors.New("--queue, --group, --command, --kubernetes or --balancers is required")
-	case f.balancers != "" && f.balancers != onEC2 && !pool.IsWord(f.deployment()):
+	case f.balancers != "" && f.balancers != onEC2 && !text.IsWord(f.deployment()):
 		return fmt.Errorf("invalid --balancers %q: must be ec2 or deployment/NAME", f.balancers)
 	case f.balancers != "" && (!isOfAWS || f.queue != "" || f.group != ""):
 		return errors.New("--balancers cannot be combined with --queue, --group, --command or --kubernetes")
@@ -95,7 +95,7 @@ func (f *hooksFlags) validate() error {
 		return errors.New("--kubernetes cannot be combined with --queue, --command, --service or --port")
 	case f.command != "" && strings.Trim(f.service, "/") == "":
 		return errors.New("--command requires --service")
-	case !isOfAWS && f.group != "" && !pool.IsWord(f.group):
+	case !isOfAWS && f.group != "" && !text.IsWord(f.group):
 		return errors.New("invalid --group: use only letters, digits and ._-")
 	case isOfAWS && f.group != "" && (f.service == "" || f.port == 0):
 		return errors.New("--group requires --service and --port")

@@ -8,11 +8,11 @@ import (
 	"path"
 
 	"rollcall/internal/base/whereami"
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/register/kubernetes"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 

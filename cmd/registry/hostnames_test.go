@@ -5,10 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 const (
@@ -68,7 +68,10 @@ func TestGoneByShortName(t *testing.T) {
 		"address":                 {"10.0.1.1", func(f fleet) { f.reportFor("/api", 0, "lb2", "x 10.0.1.1:81 leaving 3 v") }, exitFailure, "/api/x"},
 		"unknown key":             {"fe1", func(f fleet) { f.reportFor("/api", 0, "lb2", "- 10.0.1.1:81 up 0 -") }, exitUnknown, "lb2"},
 		"unknown instance":        {"i-1", func(f fleet) { f.reportFor("/api", 0, "lb2", "x 10.0.2.1:81 up 0 v") }, exitUnknown, "/api/x"},
-		"silent":                  {"fe1", func(f fleet) { nodetest.Set(f.t, f.Client, silent.Key(config.DefaultReport), silent.Text()) }, exitUnknown, "lb2"},
+		"silent": {
+			"fe1", func(f fleet) { nodetest.Set(f.t, f.Client, silent.Key(dirs.Reports), silent.Text()) }, exitUnknown,
+			"lb2",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/cli/settings"
-	"rollcall/internal/fleet/certifying"
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/https"
+	"rollcall/internal/ops/certs"
 	"rollcall/internal/security/sitekeys"
 )
 
@@ -37,10 +37,10 @@ means that a load balancer does not report.`,
 	return cmd
 }
 
-func (f *changeFlags) certifier(app *cli, cmd *cobra.Command) (certifying.Operator, error) {
+func (f *changeFlags) certifier(app *cli, cmd *cobra.Command) (certs.Operator, error) {
 	o, err := f.operator(app, cmd)
-	done := func(c certifying.Change) error { return printResult(app.stdout, f.json, c, printLine) }
-	return certifying.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress, Done: done}, err
+	done := func(c certs.Change) error { return printResult(app.stdout, f.json, c, printLine) }
+	return certs.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress, Done: done}, err
 }
 
 func newHTTPSEnableCommand(app *cli) *cobra.Command {
@@ -59,10 +59,10 @@ repeat the command without it, and real certificates replace those of the trial.
   registry https enable ops@example.com --wait 1m`,
 		Args: oneArg("email address required, as your contact for the CA"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !certifying.IsEmail(args[0]) {
+			if !certs.IsEmail(args[0]) {
 				return &usageError{cmd: cmd, err: fmt.Errorf("invalid email address %q: must be like ops@example.com", args[0])}
 			}
-			url, err := certifying.ParseCA(ca)
+			url, err := certs.ParseCA(ca)
 			if err != nil && cmd.Flags().Changed("ca") {
 				return &usageError{cmd: cmd, err: fmt.Errorf("--ca: %w", err)}
 			}
@@ -111,7 +111,7 @@ input. This needs no "https enable", and the hook of another ACME client can rep
 		Example: "  registry https set fullchain.pem privkey.pem --wait 30s",
 		Args:    countArgs(1, 2, "files required as arguments, such as fullchain.pem privkey.pem"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			upload, err := certifying.ReadUpload(args, app.stdin)
+			upload, err := certs.ReadUpload(args, app.stdin)
 			if err != nil {
 				return err
 			}
@@ -138,7 +138,7 @@ host has created. This undoes "https rm" and --https off, and retries a failed o
 		Example: "  registry https add www.example.com --wait 1m",
 	}
 	noRedirect := cmd.Flags().Bool("no-redirect", false, "serve plain HTTP too, as a CDN in front may need")
-	return onSites(app, cmd, func(o certifying.Operator, names []https.Name) error { return o.Add(cmd.Context(), names, *noRedirect) })
+	return onSites(app, cmd, func(o certs.Operator, names []https.Name) error { return o.Add(cmd.Context(), names, *noRedirect) })
 }
 
 func newHTTPSRenewCommand(app *cli) *cobra.Command {
@@ -149,7 +149,7 @@ func newHTTPSRenewCommand(app *cli) *cobra.Command {
 renewals need no command, and Let's Encrypt issues only five certificates a week for a name.`,
 		Example: "  registry https renew shop.example.com --wait 1m",
 	}
-	return onSites(app, cmd, func(o certifying.Operator, names []https.Name) error { return o.Renew(cmd.Context(), names) })
+	return onSites(app, cmd, func(o certs.Operator, names []https.Name) error { return o.Renew(cmd.Context(), names) })
 }
 
 func newHTTPSRmCommand(app *cli) *cobra.Command {
@@ -162,11 +162,11 @@ first run "https add" with --wait.`,
 		Example: "  registry https rm old.example.com --wait 30s",
 	}
 	force := cmd.Flags().Bool("force", false, "also if the name is unknown, or redirected visitors or other names lose HTTPS")
-	return onSites(app, cmd, func(o certifying.Operator, names []https.Name) error { return o.Remove(cmd.Context(), names, *force) })
+	return onSites(app, cmd, func(o certs.Operator, names []https.Name) error { return o.Remove(cmd.Context(), names, *force) })
 }
 
 // onSites completes a command whose arguments are domain names.
-func onSites(app *cli, cmd *cobra.Command, change func(certifying.Operator, []https.Name) error) *cobra.Command {
+func onSites(app *cli, cmd *cobra.Command, change func(certs.Operator, []https.Name) error) *cobra.Command {
 	var flags changeFlags
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		names, err := parseSites(args)
@@ -205,7 +205,7 @@ func parseSites(args []string) (names []https.Name, err error) {
 }
 
 func siteNames(ctx context.Context, src snapshot.Source) (names []string, err error) {
-	listing, err := certifying.List(ctx, src)
+	listing, err := certs.List(ctx, src)
 	for _, site := range listing.Sites {
 		names = append(names, string(site.Name))
 	}
@@ -220,11 +220,11 @@ func newHTTPSLsCommand(app *cli) *cobra.Command {
 		Example: "  registry https ls",
 		Args:    keyArgs(0, 0),
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {
-			listing, err := certifying.List(cmd.Context(), src)
+			listing, err := certs.List(cmd.Context(), src)
 			if err != nil {
 				return err
 			}
-			return printResult(app.stdout, flags.json, listing, certifying.PrintListing)
+			return printResult(app.stdout, flags.json, listing, certs.PrintListing)
 		}),
 	})
 }

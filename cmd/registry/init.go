@@ -11,8 +11,8 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/cli/settings"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )

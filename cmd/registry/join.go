@@ -12,8 +12,8 @@ import (
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/settings"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 // The waits of a join without --wait.

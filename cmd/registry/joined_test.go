@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // A joined host registers at /services/SERVICE/NAME.
@@ -52,7 +52,7 @@ func TestJoinedHostIsNotGone(t *testing.T) {
 // addMachine writes the record of a joined machine, whose certificate is overdue for renewal after some time.
 func (f fleet) addMachine(id string, role pki.Role, name, state string, overdueIn time.Duration) {
 	f.t.Helper()
-	m := enroll.Machine{Identity: pki.Identity{ID: id, Role: role, Name: name, Services: []string{"web"}}}
+	m := inventory.Machine{Identity: pki.Identity{ID: id, Role: role, Name: name, Services: []string{"web"}}}
 	m.Overdue, m.Expires = time.Now().Add(overdueIn), time.Now().Add(overdueIn+24*time.Hour)
 	record, err := json.Marshal(m)
 	if err != nil {
@@ -60,7 +60,7 @@ func (f fleet) addMachine(id string, role pki.Role, name, state string, overdueI
 	}
 	nodetest.Set(f.t, f.Client, "/_access/ca", "pin")
 	nodetest.Set(f.t, f.Client, "/_access/machines/"+string(role)+":"+name+":"+id, string(record))
-	if state != enroll.Offline {
+	if state != inventory.Offline {
 		nodetest.Set(f.t, f.Client, "/_access/"+state+"/"+id, "{}")
 	}
 }
@@ -71,19 +71,19 @@ func TestStatusOfCertificates(t *testing.T) {
 	for _, name := range []string{"fe1", "fe2", "fe3"} {
 		nodetest.Set(t, f.Client, "/services/web/"+name, "10.0.1."+name[2:]+":8080")
 	}
-	f.addMachine("a", pki.Host, "fe1", enroll.Online, time.Hour)
-	f.addMachine("b", pki.Host, "fe1", enroll.Offline, -time.Hour) // replaced
-	f.addMachine("c", pki.Host, "fe2", enroll.Revoked, -time.Hour)
-	f.addMachine("d", pki.Host, "retired", enroll.Offline, -time.Hour)
-	f.addMachine("e", pki.Node, "n0", enroll.Offline, -time.Hour)
-	f.addMachine("f", pki.Balancer, "lb1", enroll.Offline, -time.Hour)
+	f.addMachine("a", pki.Host, "fe1", inventory.Online, time.Hour)
+	f.addMachine("b", pki.Host, "fe1", inventory.Offline, -time.Hour) // replaced
+	f.addMachine("c", pki.Host, "fe2", inventory.Revoked, -time.Hour)
+	f.addMachine("d", pki.Host, "retired", inventory.Offline, -time.Hour)
+	f.addMachine("e", pki.Node, "n0", inventory.Offline, -time.Hour)
+	f.addMachine("f", pki.Balancer, "lb1", inventory.Offline, -time.Hour)
 	f.want("status", 0)
 	if hosts := f.want("hosts", 0) + f.want("services", 0); strings.Contains(hosts, "_access") {
 		t.Error(hosts)
 	}
-	f.addMachine("g", pki.Host, "fe3", enroll.Offline, -time.Hour)
+	f.addMachine("g", pki.Host, "fe3", inventory.Offline, -time.Hour)
 	f.want("status", exitDegraded, "1 problem", "certificate of host fe3", "journalctl -u rollcall-host")
-	f.addMachine("h", pki.Node, "n1", enroll.Online, -time.Hour)
+	f.addMachine("h", pki.Node, "n1", inventory.Online, -time.Hour)
 	f.reportFor("/services/api", 0, "lb1")
 	f.want("status --all", exitOutage, "certificate of node n1", "certificate of balancer lb1")
 }
@@ -92,34 +92,34 @@ func TestStatusOfCertificates(t *testing.T) {
 func TestStatusOfJoinedFeed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.addMachine("a", pki.Balancer, "traefik", enroll.Online, time.Hour)
+	f.addMachine("a", pki.Balancer, "traefik", inventory.Online, time.Hour)
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
 	feed := route.Report{Name: "traefik", Kind: route.KindFeed, Services: []string{"web"}}
-	nodetest.Set(t, f.Client, feed.Key(config.DefaultReport), feed.Text())
+	nodetest.Set(t, f.Client, feed.Key(dirs.Reports), feed.Text())
 	f.want("status", 0, "1 reporting (traefik)")
 }
 
 func TestStatusOfJoinedBalancer(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.addMachine("a", pki.Balancer, "lb1", enroll.Online, time.Hour)
-	f.addMachine("b", pki.Balancer, "retired", enroll.Offline, time.Hour)
+	f.addMachine("a", pki.Balancer, "lb1", inventory.Online, time.Hour)
+	f.addMachine("b", pki.Balancer, "retired", inventory.Offline, time.Hour)
 	f.want("status", 0, "1 waiting (lb1: waiting)", "no host is registered yet")
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
 	f.want("status", exitUnknown, "lb1 has joined but does not report", "registry lbsync status")
 	f.reportFor("/services/web", 0, "lb1", servedFe1)
 	f.want("status", 0, "1 reporting (lb1)")
-	f.addMachine("c", pki.Balancer, "lb2", enroll.Online, time.Hour)
+	f.addMachine("c", pki.Balancer, "lb2", inventory.Online, time.Hour)
 	f.want("status", exitUnknown, "lb2 has joined but does not report")
 	silent := reports.Member{ID: "0a1b2c3d", Name: "lb2", Prefixes: []string{"/services/web"}}
-	nodetest.Set(t, f.Client, silent.Key(config.DefaultReport), silent.Text())
+	nodetest.Set(t, f.Client, silent.Key(dirs.Reports), silent.Text())
 	f.want("status", exitUnknown, "1 problem", "1 reporting, 1 silent")
 }
 
 func TestRevokedBalancerIsNamed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.addMachine("a", pki.Balancer, "lb1", enroll.Online, time.Hour)
+	f.addMachine("a", pki.Balancer, "lb1", inventory.Online, time.Hour)
 	f.want("machines revoke lb1", 0, `"registry balancers --forget lb1"`)
 }
 
@@ -134,7 +134,7 @@ func TestWaitsDoNotWarnEarly(t *testing.T) {
 			t.Error(got)
 		}
 		report := route.Report{Name: "lb1", Services: []string{"web"}, Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}}
-		nodetest.Set(t, f.Client, report.Key(config.DefaultReport), report.Text())
+		nodetest.Set(t, f.Client, report.Key(dirs.Reports), report.Text())
 		f.want("route set shop.test green --wait 1s", exitRefused, "has an HTTP service green\nError:", "register a host of it")
 	})
 }

@@ -15,8 +15,8 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/settings"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/server/node"
-	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )
 
@@ -61,7 +61,7 @@ func registerEndpoints(flags *pflag.FlagSet, endpoints *[]string) {
 }
 
 func registerReports(flags *pflag.FlagSet, dir *string) {
-	flags.StringVar(dir, "report", config.DefaultReport, usageReports)
+	flags.StringVar(dir, "report", dirs.Reports, usageReports)
 }
 
 func (f *keyFlags) registerRounds(flags *pflag.FlagSet) {

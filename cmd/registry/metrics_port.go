@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"rollcall/internal/base/faults"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/security/monitoring"
-	"rollcall/internal/security/pki"
 	"rollcall/metrics"
 	"rollcall/registry/httpapi"
 )

@@ -7,10 +7,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/timing"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/drains"
 	"rollcall/registry/client"
 )
 
@@ -41,13 +41,13 @@ and waits 5 seconds for Ctrl-C. It asks nothing. With --json or </dev/null it do
 				return err
 			}
 			key := path.Clean("/" + args[0])
-			src := snapshot.Source{Client: c, Reports: config.DefaultReport}
+			src := snapshot.Source{Client: c, Reports: dirs.Reports}
 			if opts.Recursive && !flags.json {
 				if err := app.warnOfLosses(cmd.Context(), src, key); err != nil {
 					return err
 				}
 			}
-			impact, _ := maintenance.ImpactOf(cmd.Context(), src, key) // An error comes again.
+			impact, _ := drains.ImpactOf(cmd.Context(), src, key) // An error comes again.
 			resp, err := c.Delete(cmd.Context(), args[0], opts)
 			if client.IsNotFound(err) && len(impact.Held) > 0 && opts.PrevValue == "" && opts.PrevIndex == 0 {
 				fmt.Fprintf(app.stderr, "%s has no entry; releasing %s that load balancers hold\n", key, text.Count(len(impact.Held), "host"))
@@ -57,7 +57,7 @@ and waits 5 seconds for Ctrl-C. It asks nothing. With --json or </dev/null it do
 				return err
 			}
 			for _, prefix := range impact.Emptied {
-				fmt.Fprintf(app.stderr, "Warning:  %s\n", text.Printable(maintenance.Warning(prefix)))
+				fmt.Fprintf(app.stderr, "Warning:  %s\n", text.Printable(drains.Warning(prefix)))
 			}
 			if err := orderOut(cmd.Context(), c, impact.Kept); err != nil {
 				fmt.Fprintf(app.stderr, "Warning:  failed to drain the host, so load balancers still send it requests: %v\n", err)
@@ -81,7 +81,7 @@ func (app *cli) warnOfLosses(ctx context.Context, src snapshot.Source, key strin
 	if !isTerminal(app.stderr) {
 		return nil
 	}
-	losses, _ := maintenance.Losses(ctx, src, key) // A caller may be allowed to remove more than it can read.
+	losses, _ := drains.Losses(ctx, src, key) // A caller may be allowed to remove more than it can read.
 	if len(losses) == 0 {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (app *cli) warnOfLosses(ctx context.Context, src snapshot.Source, key strin
 		return nil
 	}
 	fmt.Fprintf(app.stderr, "Removing %s in %v. Press Ctrl-C to keep it.\n", key, rmPause)
-	timing.Sleep(ctx, rmPause)
+	sleep.For(ctx, rmPause)
 	return ctx.Err()
 }
 
@@ -99,9 +99,9 @@ const removedTime = 10 * time.Second
 
 // orderOut has load balancers let go of hosts that they would keep: held ones, and the last ones of a service.
 func orderOut(ctx context.Context, c *client.Client, hosts []string) error {
-	from := snapshot.Source{Client: c, Reports: config.DefaultReport}
+	from := snapshot.Source{Client: c, Reports: dirs.Reports}
 	for _, host := range hosts {
-		if _, err := maintenance.Add(ctx, from, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {
+		if _, err := drains.Add(ctx, from, host, drain.Mark{By: operator(), Reason: "removed"}, removedTime); err != nil {
 			return err
 		}
 	}

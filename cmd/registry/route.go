@@ -10,11 +10,11 @@ import (
 
 	"rollcall/internal/cli/overview"
 	"rollcall/internal/cli/settings"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/route"
+	"rollcall/internal/ops/routes"
 )
 
 func newRouteCommand(app *cli) *cobra.Command {
@@ -48,13 +48,13 @@ func (f *changeFlags) registerWait(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait until all load balancers have the change (default no wait)")
 }
 
-func (f *changeFlags) operator(app *cli, cmd *cobra.Command) (routing.Operator, error) {
+func (f *changeFlags) operator(app *cli, cmd *cobra.Command) (routes.Operator, error) {
 	if f.wait < 0 {
-		return routing.Operator{}, &usageError{cmd: cmd, err: fmt.Errorf("--wait %v: must be positive", f.wait)}
+		return routes.Operator{}, &usageError{cmd: cmd, err: fmt.Errorf("--wait %v: must be positive", f.wait)}
 	}
 	src, err := f.source(app)
-	o := routing.Operator{Source: src, Wait: f.wait, Progress: app.stderr}
-	o.Done = func(c routing.Change) error { return printResult(app.stdout, f.json, c, printLine) }
+	o := routes.Operator{Source: src, Wait: f.wait, Progress: app.stderr}
+	o.Done = func(c routes.Change) error { return printResult(app.stdout, f.json, c, printLine) }
 	for _, name := range []string{"wait", "endpoints", "cacert", "cert", "key", "token-file", "report"} {
 		if app.origins[name].Source != settings.Flag {
 			continue
@@ -149,7 +149,7 @@ configuration. Exit code 4 means that there is no such route; 5 and 7 are as for
 			if err != nil {
 				return err
 			}
-			if routing.IsKey(args[0]) {
+			if routes.IsKey(args[0]) {
 				return o.RemoveKey(cmd.Context(), args[0])
 			}
 			name, err := parseRouteName(cmd, args[0])

@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"testing"
 
-	"rollcall/internal/fleet/route/routetest"
-	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/ops/routes"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 )
 
 // A routedFleet is a node, HAProxy as lb1 and nginx as lb2. Their lbsyncs are processes.
@@ -72,7 +72,7 @@ func TestRouteWaitEndsWhenAllBalancersServe(t *testing.T) {
 	f.want("route ls", 0, "shop.test/api  blue=100 green=0  operator  lb1 pools.cfg, lb2 pools.conf\n")
 
 	nodetest.Eventually(t, "[lb1 pools.cfg lb2 pools.conf]", func() string { // Reports about hosts are written on their own.
-		var e routing.Explanation
+		var e routes.Explanation
 		if err := json.Unmarshal([]byte(f.want("why https://shop.test/api/x --json", 0)), &e); err != nil {
 			t.Fatal(err)
 		}

@@ -15,15 +15,15 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
-const reportRoot = config.DefaultReport
+const reportRoot = dirs.Reports
 
 // router returns the report of a load balancer that allows all routes, and has the services blue, green and idle. Idle has no healthy host.
 func router(name string) route.Report {
@@ -61,7 +61,7 @@ func (f fleet) publish(all ...route.Report) {
 
 // routeKeys returns the keys directly below the directory of routes.
 func (f fleet) routeKeys() (keys []string) {
-	if resp, err := f.Get(f.t.Context(), route.Dir, client.GetOptions{Sorted: true}); err == nil {
+	if resp, err := f.Get(f.t.Context(), dirs.Routes, client.GetOptions{Sorted: true}); err == nil {
 		for _, n := range resp.Node.Nodes {
 			keys = append(keys, path.Base(n.Key))
 		}
@@ -159,7 +159,7 @@ func TestRouteRmTakesInvalidKeysAsListed(t *testing.T) {
 	f.publish(router("lb1"))
 	nodetest.Set(t, f.Client, "/web/fe1", "10.0.1.1:80")
 	for _, key := range []string{"a.test/api", "A.test", "from_hosts/b_c", "x\x1by", strings.Repeat("l", 200), "value.test"} {
-		nodetest.Set(t, f.Client, route.Dir+"/"+key, "not a target")
+		nodetest.Set(t, f.Client, dirs.Routes+"/"+key, "not a target")
 	}
 	f.want("route set a.test blue", exitRefused, "is a directory")
 	f.want("route rm /_routes/../web/fe1", exitRefused, "not found")
@@ -179,7 +179,7 @@ func TestRouteChangesListNoRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if key := path.Clean(strings.TrimPrefix(r.URL.Path, "/v2/keys")); key == route.Dir || key == route.HostsDir {
+		if key := path.Clean(strings.TrimPrefix(r.URL.Path, "/v2/keys")); key == dirs.Routes || key == route.HostsDir {
 			t.Errorf("%s %s", r.Method, r.URL)
 		}
 		httputil.NewSingleHostReverseProxy(to).ServeHTTP(w, r)

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"rollcall/internal/cli/settings"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/tuning"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/ops/services"
 )
 
 // newServiceCommand is "registry services" with subcommands. Releases have both of its names as aliases of that.
@@ -38,10 +38,10 @@ docs/services.md. Without a subcommand, this is the same as "registry services".
 	return cmd
 }
 
-func (f *changeFlags) tuner(app *cli, cmd *cobra.Command) (tuning.Operator, error) {
+func (f *changeFlags) tuner(app *cli, cmd *cobra.Command) (services.Operator, error) {
 	o, err := f.operator(app, cmd)
-	done := func(c tuning.Change) error { return printResult(app.stdout, f.json, c, printLine) }
-	return tuning.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress, Done: done}, err
+	done := func(c services.Change) error { return printResult(app.stdout, f.json, c, printLine) }
+	return services.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress, Done: done}, err
 }
 
 const serviceRequired = "service required, such as web"
@@ -149,7 +149,7 @@ func parseSettings(cmd *cobra.Command, service string) (setting.Values, error) {
 		if !flag.Changed {
 			continue
 		}
-		value, err := tuning.ParseFlag(service, name, flag.Value.String())
+		value, err := services.ParseFlag(service, name, flag.Value.String())
 		if err != nil {
 			return nil, err
 		}
@@ -176,10 +176,10 @@ func newServiceUnsetCommand(app *cli) *cobra.Command {
 flag of "service set" without the leading dashes. Exit codes 5 and 7 are as for that command.`,
 		Example:           "  registry service unset web sticky response-timeout --wait 30s",
 		Args:              serviceArg,
-		ValidArgsFunction: completeServiceArgs(app, &flags.overviewFlags, tuning.Names()...),
+		ValidArgsFunction: completeServiceArgs(app, &flags.overviewFlags, services.Names()...),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return &usageError{cmd: cmd, err: errors.New("setting required: " + strings.Join(tuning.Names(), ", "))}
+				return &usageError{cmd: cmd, err: errors.New("setting required: " + strings.Join(services.Names(), ", "))}
 			}
 			o, err := flags.tuner(app, cmd)
 			if err != nil {
@@ -203,11 +203,11 @@ func newServiceShowCommand(app *cli) *cobra.Command {
 		Args:              cobra.MatchAll(serviceArg, oneArg(serviceRequired)),
 		ValidArgsFunction: completeServiceArgs(app, &flags),
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, args []string) error {
-			summary, err := tuning.Summarize(cmd.Context(), src, args[0])
+			summary, err := services.Summarize(cmd.Context(), src, args[0])
 			if err != nil {
 				return err
 			}
-			return printResult(app.stdout, flags.json, summary, tuning.PrintSummary)
+			return printResult(app.stdout, flags.json, summary, services.PrintSummary)
 		}),
 	}
 	flags.register(cmd.Flags())
@@ -227,7 +227,7 @@ func completeServiceArgs(app *cli, flags *overviewFlags, words ...string) cobra.
 
 // completeServices offers the names that load balancers use.
 func completeServices(app *cli, flags *overviewFlags) cobra.CompletionFunc {
-	return completeFrom(app, flags, tuning.Services)
+	return completeFrom(app, flags, services.Services)
 }
 
 // completeFrom offers names from the registry, or nothing after an error.

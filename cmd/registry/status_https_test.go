@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node/nodetest"
 )
 

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // awaitStatus waits until the status has an exit code and some parts, in which any space stands for several.
@@ -74,7 +74,7 @@ func (f fleet) reportRoutes(name string) {
 	f.t.Helper()
 	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
 	r := route.Report{Name: name, Config: "/etc/haproxy/haproxy.cfg", Limits: limits, Services: []string{"x"}}
-	nodetest.Set(f.t, f.Client, r.Key(config.DefaultReport), r.Text())
+	nodetest.Set(f.t, f.Client, r.Key(dirs.Reports), r.Text())
 }
 
 func TestStatusOfManyRoutes(t *testing.T) {
@@ -91,12 +91,12 @@ func TestStatusOfManyRoutes(t *testing.T) {
 	f.report("lb1", servedFe1)
 	f.want("status", exitDegraded, "No load balancer takes routes")
 	member := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "/etc/haproxy/haproxy.cfg", Prefixes: []string{"/frontends"}, Routes: true}
-	nodetest.Set(t, f.Client, member.Key(config.DefaultReport), member.Text())
+	nodetest.Set(t, f.Client, member.Key(dirs.Reports), member.Text())
 	f.want("status", exitUnknown, "1 problem\n", "lb1 haproxy.cfg does not report its routes")
 
 	f.reportRoutes("lb1")
 	member.Name = "lb2"
-	nodetest.Set(t, f.Client, member.Key(config.DefaultReport), member.Text())
+	nodetest.Set(t, f.Client, member.Key(dirs.Reports), member.Text())
 	nodetest.Set(t, f.Client, "/_routes/z.test", "typo")
 	screen := f.want("status", exitOutage, "32 problems", "NOTE\nz.test  outage", "\n/frontends", "more; run \"registry status --all\"\n\nSERVICE")
 	if n := strings.Count(screen, "\n"); n > 23 {

@@ -17,13 +17,13 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -72,16 +72,16 @@ func TestStatusOfBalancers(t *testing.T) {
 	other.Version = 99
 	f.put("lb2", 0, other)
 	f.want("status", exitUnknown, "same Rollcall version")
-	nodetest.Remove(t, f.Client, reports.Dir(config.DefaultReport, "/frontends")+"/lb2.0a1b2c3d")
+	nodetest.Remove(t, f.Client, reports.Dir(dirs.Reports, "/frontends")+"/lb2.0a1b2c3d")
 
 	silent := reports.Member{ID: "0a1b2c3d", Name: "lb2", Prefixes: []string{"/frontends", "/empty"}}
-	nodetest.Set(t, f.Client, silent.Key(config.DefaultReport), silent.Text())
+	nodetest.Set(t, f.Client, silent.Key(dirs.Reports), silent.Text())
 	f.want("status", exitUnknown, "unknown, 1 problem\n", "2 unknown", "1 of 2", "registry balancers --forget lb2.0a1b2c3d")
 
 	counts := traffic.Summary{Name: "lb1", Config: "/etc/haproxy/haproxy.cfg", Services: map[string]traffic.Service{
 		"x": {Verdict: traffic.Failing, Counts: traffic.Counts{Requests: 600, Failed: 540}, Seconds: 60},
 	}}
-	nodetest.Set(t, f.Client, traffic.Dir(config.DefaultReport)+"/lb1", counts.Text())
+	nodetest.Set(t, f.Client, traffic.Dir(dirs.Reports)+"/lb1", counts.Text())
 	f.want("status", exitOutage, "10/s", "90%")
 }
 
@@ -155,7 +155,7 @@ func TestStatusWithSecrets(t *testing.T) {
 		t.Error(hosts)
 	}
 	report := reports.Report{Version: 1, Complete: true, Name: "lb1", Prefix: "/app/creds", Stopped: true}
-	f.want("set "+reports.Dir(config.DefaultReport, report.Prefix)+"/lb1.0a1b2c3d "+report.Text()+admin, 0)
+	f.want("set "+reports.Dir(dirs.Reports, report.Prefix)+"/lb1.0a1b2c3d "+report.Text()+admin, 0)
 	f.want("status"+admin, exitOutage)
 	f.want("status"+reader, exitUnknown, "/app/creds", "secrets: true")
 }

@@ -11,8 +11,9 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/bootstrap"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 
@@ -47,7 +48,7 @@ func newTokenCommand(app *cli) *cobra.Command {
 
 func newTokenCreateCommand(app *cli) *cobra.Command {
 	var flags keyFlags
-	var t enroll.Token
+	var t inventory.Token
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "create --role ROLE",
@@ -66,7 +67,7 @@ reusable, because each new pod joins with it.`,
   registry token create --role reader --description prometheus`,
 		Args: keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := t.Validate(); err != nil {
+			if err := enroll.CheckToken(t); err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
 			if !cmd.Flags().Changed("ttl") {
@@ -106,7 +107,7 @@ reusable, because each new pod joins with it.`,
 	return cmd
 }
 
-func uses(t enroll.Token) string {
+func uses(t inventory.Token) string {
 	if t.Reusable {
 		return "reusable"
 	}

@@ -6,8 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/internal/server/node/nodetest"
 )
 
@@ -15,10 +16,10 @@ func TestStatusRemarksOnVersions(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/_access/ca", "pin")
-	f.addMachine("a", pki.Node, "n1", enroll.Online, time.Hour)
-	f.addMachine("b", pki.Host, "vm4", enroll.Online, time.Hour)
-	f.addMachine("c", pki.Host, "vm5", enroll.Offline, time.Hour)
-	f.addMachine("d", pki.Host, "vm6", enroll.Revoked, time.Hour)
+	f.addMachine("a", pki.Node, "n1", inventory.Online, time.Hour)
+	f.addMachine("b", pki.Host, "vm4", inventory.Online, time.Hour)
+	f.addMachine("c", pki.Host, "vm5", inventory.Offline, time.Hour)
+	f.addMachine("d", pki.Host, "vm6", inventory.Revoked, time.Hour)
 	nodetest.Set(t, f.Client, "/_access/online/d", "v0")
 	for _, c := range []struct{ node, host, remark string }{
 		{"v2", "v2", ""},
@@ -44,7 +45,7 @@ func TestStatusRemarksOnVersions(t *testing.T) {
 	if got := f.want("machines", 0); strings.Count(got, "earlier") != 1 {
 		t.Errorf("the node may have dropped the host's version:\n%s", got)
 	}
-	f.addMachine("e", pki.Host, "vm7", enroll.Online, time.Hour)
+	f.addMachine("e", pki.Host, "vm7", inventory.Online, time.Hour)
 	nodetest.Set(t, f.Client, "/_access/online/e", "v2")
 	f.want("status", 0, "1 on an earlier release, 1 on an unknown version, 1 on v2")
 }
@@ -53,8 +54,8 @@ func TestStatusRemarksOnVersions(t *testing.T) {
 func TestTokenSuitsEarlierNodes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.addMachine("a", pki.Node, "n1", enroll.Online, time.Hour)
-	f.addMachine("b", pki.Host, "vm4", enroll.Online, time.Hour)
+	f.addMachine("a", pki.Node, "n1", inventory.Online, time.Hour)
+	f.addMachine("b", pki.Host, "vm4", inventory.Online, time.Hour)
 	nodetest.Set(t, f.Client, "/_access/online/b", enroll.EarlierVersion)
 	for _, c := range []struct {
 		node, role, says string

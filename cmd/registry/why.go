@@ -10,8 +10,8 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/ops/routes"
 	"rollcall/registry/client"
 )
 
@@ -30,7 +30,7 @@ services and hosts get the request, or why it gets 503. No request is sent.`,
 		Example: `  registry why vm4
   registry why https://shop.example.com/api/x`,
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, args []string) error {
-			if routing.IsURL(args[0]) {
+			if routes.IsURL(args[0]) {
 				return app.explainRequest(cmd, src, args[0], flags.json)
 			}
 			notes, err := app.history(cmd.Context(), src, snapshot.Name(args[0]))
@@ -54,11 +54,11 @@ services and hosts get the request, or why it gets 503. No request is sent.`,
 }
 
 func (app *cli) explainRequest(cmd *cobra.Command, src snapshot.Source, url string, asJSON bool) error {
-	request, err := routing.ParseRequest(url)
+	request, err := routes.ParseRequest(url)
 	if err != nil {
 		return &usageError{cmd: cmd, err: err}
 	}
-	explanation, err := routing.Explain(cmd.Context(), src, request)
+	explanation, err := routes.Explain(cmd.Context(), src, request)
 	if err != nil {
 		return err
 	}

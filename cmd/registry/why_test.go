@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
 

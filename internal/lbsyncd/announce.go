@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/reports"
 )
 
 // announceTimeout limits how long an lbsync that cannot start waits for the registry. systemd soon starts it again.
@@ -51,7 +52,7 @@ func (s *Supervisor) enrolSavedMember(ctx context.Context, fault string) error {
 
 // enrolForAll writes a member that may serve any service and route, unless its machine has a member already.
 func enrolForAll(ctx context.Context, source follow.Source, member reports.Member) error {
-	members, err := source.List(ctx, reports.MemberDir(config.DefaultReport))
+	members, err := source.List(ctx, reports.MemberDir(dirs.Reports))
 	if err != nil {
 		return err
 	}
@@ -62,17 +63,17 @@ func enrolForAll(ctx context.Context, source follow.Source, member reports.Membe
 		}
 		member.Prefixes = append(member.Prefixes, other.Prefixes...)
 	}
-	hosts, err := source.List(ctx, config.ServicesDir)
+	hosts, err := source.List(ctx, dirs.Services)
 	if err != nil {
 		return err
 	}
 	for _, name := range namesOf(hosts.Entries) {
-		member.Prefixes = append(member.Prefixes, config.ServicesDir+"/"+name)
+		member.Prefixes = append(member.Prefixes, dirs.Services+"/"+name)
 	}
 	slices.Sort(member.Prefixes)
 	member.Prefixes = slices.Compact(member.Prefixes)
 	member.Routes = true
-	return source.Put(ctx, member.Key(config.DefaultReport), member.Text(), 0)
+	return source.Put(ctx, member.Key(dirs.Reports), member.Text(), 0)
 }
 
 // memberFiles match the files with the labels of members, in the set-ups of "registry join" and "registry lbsync init".

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // A service in which nothing changes for days stays, whatever the others do. One that a listing lacks stays for a day.

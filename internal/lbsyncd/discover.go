@@ -9,10 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 const (
@@ -152,7 +153,7 @@ func namesOf(entries []pool.Entry) (names []string) {
 	for _, e := range entries {
 		name, _, isBelow := strings.Cut(e.Key, "/")
 		isRepeated := len(names) > 0 && names[len(names)-1] == name // Those of a directory follow each other.
-		if isBelow && !isRepeated && config.IsServiceName(name) {
+		if isBelow && !isRepeated && pool.IsServiceName(name) {
 			names = append(names, name)
 		}
 	}
@@ -246,7 +247,7 @@ func (d *directories) note(prefix string, entries []pool.Entry, whole bool) (had
 	}
 	d.ignored.see(prefix, entries, whole, d.has(prefix))
 	if whole && d.isReviewDue(prefix, len(entries) == 0, time.Now()) || fresh {
-		follow.Wake(d.appeared)
+		notify.Wake(d.appeared)
 	}
 	return hadRoom
 }

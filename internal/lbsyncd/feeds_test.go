@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"rollcall/internal/base/systemd"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/feed"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -59,7 +59,7 @@ func awaitFeed(t *testing.T, s *lbsyncd.Supervisor, texts ...string) (got string
 // routeReports returns those that the registry has.
 func routeReports(t *testing.T, c *client.Client) (all []route.Report) {
 	t.Helper()
-	if resp, err := c.Get(t.Context(), route.ReportDir(config.DefaultReport), client.GetOptions{}); err == nil {
+	if resp, err := c.Get(t.Context(), route.ReportDir(dirs.Reports), client.GetOptions{}); err == nil {
 		for _, n := range resp.Node.Nodes {
 			if r, err := route.ParseReport(n.Value); err == nil {
 				all = append(all, r)

@@ -16,8 +16,8 @@ import (
 
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/stall"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // The directories of the package. "registry join --root" has them below another directory.

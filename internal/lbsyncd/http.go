@@ -10,11 +10,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/feed"
-	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // portState is an lbsync with a status from the test.

@@ -11,10 +11,10 @@ import (
 	"sync"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // maxIgnored is how many ignored directories the status has, and how many the log names until lbsync restarts.
@@ -22,7 +22,7 @@ const maxIgnored = 100
 
 // ignored are the directories below prefixes such as /services/* that no service has, or that a target leaves out.
 //
-// Other names than those of [config.IsServiceName] are not safe to serve unasked. nginx takes Billing and billing for one upstream, an
+// Other names than those of [pool.IsServiceName] are not safe to serve unasked. nginx takes Billing and billing for one upstream, an
 // upstream shop.example captures "proxy_pass http://shop.example", and 3d-view would sort first and become HAProxy's default backend.
 type ignored struct {
 	log *slog.Logger
@@ -110,7 +110,7 @@ func (g *ignored) reasonLocked(dir, name string, isDirectory bool) string {
 		return ""
 	case !isDirectory:
 		return "this is an entry, not a directory; register hosts one level deeper, as SERVICE/HOST"
-	case !config.IsServiceName(name):
+	case !pool.IsServiceName(name):
 		return "invalid service name (" + config.ServiceNameRule + "); " + advice
 	case taken:
 		return "the service with the prefix " + other.Prefix + " already has this name; " + advice

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // A flood of directories fills neither the log nor the status, and a second listing logs nothing.

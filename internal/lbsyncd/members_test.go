@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
@@ -37,7 +38,10 @@ type site struct {
 
 func newSite(t *testing.T, n *node.Node, endpoints, host string) *site {
 	t.Helper()
-	s := &site{LbsyncDir: nodetest.NewLbsyncDir(t, endpoints), registry: snapshot.Source{Client: nodetest.NewClient(t, n.URL()), Reports: config.DefaultReport}}
+	s := &site{
+		LbsyncDir: nodetest.NewLbsyncDir(t, endpoints),
+		registry:  snapshot.Source{Client: nodetest.NewClient(t, n.URL()), Reports: dirs.Reports},
+	}
 	nodetest.Set(t, s.registry.Client, "/frontends/fe1", host)
 	s.YAML = strings.Replace(s.YAML, "report: none", "name: lb", 1) + "    reloads: {min_gap: 10ms}\n"
 	s.Write(t, "lbsync.yaml", s.YAML)

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/haproxy/launch"

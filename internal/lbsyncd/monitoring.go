@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/monitoring"
-	"rollcall/internal/security/pki"
 	"rollcall/metrics"
 	"rollcall/registry/client"
 )

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 )
 
@@ -41,7 +42,7 @@ func presume(cfg *config.Config, known record) presumed {
 			continue
 		}
 		for _, name := range earlierServices(t, cfg.StateDir) {
-			if config.IsServiceName(name) && !named[name] && !known.has(name) {
+			if pool.IsServiceName(name) && !named[name] && !known.has(name) {
 				p[name] = presumption{prefix: strings.TrimSuffix(cfg.Services[listed[at]].Prefix, config.AnyDirectory)}
 			}
 		}

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 )
@@ -115,7 +115,7 @@ func (in instance) uses(ctx context.Context) (*mentions, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	routes, err := in.source.List(ctx, route.Dir)
+	routes, err := in.source.List(ctx, dirs.Routes)
 	for _, e := range routes.Entries {
 		used.add(e.Value)
 	}

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/nginx"
-	"rollcall/lbsync/pool"
 )
 
 // A service comes of age each minute. They leave together, and not while the registry is empty or has just been.

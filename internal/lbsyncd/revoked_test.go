@@ -7,19 +7,20 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
 // revoke revokes the machine one, as a host of services.
 func (s *edge) revoke(t *testing.T, services ...string) {
 	t.Helper()
-	record, err := json.Marshal(enroll.Machine{Identity: pki.Identity{Role: pki.Host, Name: "one", ID: services[0], Services: services}})
+	record, err := json.Marshal(inventory.Machine{Identity: pki.Identity{Role: pki.Host, Name: "one", ID: services[0], Services: services}})
 	if err != nil {
 		t.Fatal(err)
 	}

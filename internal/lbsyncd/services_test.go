@@ -11,12 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -118,12 +117,12 @@ func TestNewDirectoryAddsAService(t *testing.T) {
 	wantAnswer("taken", "operator")
 	register("api", "api2")
 	wantAnswer("api", "api2")
-	nodetest.Set(t, c, route.Dir+"/api.example", "api")
+	nodetest.Set(t, c, dirs.Routes+"/api.example", "api")
 	lbtest.Eventually(t, time.Minute, "the feed has the route", func() bool { table, _ := s.Routes(); return table.Services()["api"] })
 	key, value := drain.Question("/services/api", "question")
 	nodetest.Set(t, c, key, value)
 	lbtest.Eventually(t, time.Minute, "both load balancers report on api", func() bool {
-		return strings.Count(nodetest.Answer(t, http.MethodGet, n.URL()+"/v2/keys"+config.DefaultReport+"?recursive=true", ""), "question") == 2
+		return strings.Count(nodetest.Answer(t, http.MethodGet, n.URL()+"/v2/keys"+dirs.Reports+"?recursive=true", ""), "question") == 2
 	})
 	if failed := load.Stop(); len(failed) > 0 || s.Syncer() != syncer || log.Has("level=ERROR") {
 		t.Errorf("failed requests: %v; the Syncer is the same: %v", failed, s.Syncer() == syncer)
@@ -150,7 +149,7 @@ func TestRetiredServiceLeaves(t *testing.T) {
 	d.Write(t, "lbsync.yaml", fill.Replace(yaml+"timing: {relist: 1s}\n"))
 	d.Write(t, "main.cfg", fill.Replace(strings.Replace(byHostHeader, "use_backend %[str(frontends)]", "use_backend named if { path /x }\ndefault_backend frontends", 1)))
 	d.Write(t, "services.json", fill.Replace(`{"/services": {"old": PAST, "named": PAST, "routed": PAST, "frontends": PAST}}`))
-	nodetest.Set(t, c, route.Dir+"/shop.example", "routed")
+	nodetest.Set(t, c, dirs.Routes+"/shop.example", "routed")
 	nodetest.Set(t, c, "/services/frontends/1", lbtest.NewBackend(t, "web1", "127.0.0.2").Addr)
 	nodetest.Set(t, c, "/services/held/1", lbtest.NewBackend(t, "held1", "127.0.0.2").Addr)
 	s, _, _ := nodetest.RunLbsync(t, d)

@@ -19,15 +19,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/base/systemd"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/lbsyncd/sitecerts"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/metrics"
 	"rollcall/registry/client"
 )

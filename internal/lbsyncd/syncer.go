@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"rollcall/internal/base/whereami"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )

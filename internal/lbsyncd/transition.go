@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
 	"rollcall/lbsync/config"
 )
 
@@ -56,7 +57,7 @@ func (s *Supervisor) putTransition(ctx context.Context, ttl time.Duration) {
 	defer cancel()
 	hostname, _ := os.Hostname() // Every pod has one.
 	name := cmp.Or(current.cfg.Name, hostname)
-	key := hoststate.TransitionKey(cmp.Or(current.cfg.Report, config.DefaultReport), name)
+	key := hoststate.TransitionKey(cmp.Or(current.cfg.Report, dirs.Reports), name)
 	if err := current.source.Put(ctx, key, name, ttl); err != nil {
 		s.log.InfoContext(ctx, "failed to announce the pod's start or stop; the status may show it as a fault", "error", err)
 	}

@@ -5,9 +5,10 @@ import (
 	"context"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/reports"
 )
 
 // A vacancy tells a new cluster from a registry that has lost its hosts. In that one, running load balancers still serve them, and a pod
@@ -37,7 +38,7 @@ func isVacant(ctx context.Context, source follow.Source, cfg *config.Config) boo
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	dirs := []string{reports.MemberDir(cmp.Or(cfg.Report, config.DefaultReport))}
+	dirs := []string{reports.MemberDir(cmp.Or(cfg.Report, dirs.Reports))}
 	for _, service := range cfg.Services {
 		dirs = append(dirs, service.Prefix)
 	}

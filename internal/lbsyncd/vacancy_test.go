@@ -6,10 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 // A sparseSource has an entry in at most one directory.
@@ -34,7 +35,7 @@ func TestVacancy(t *testing.T) {
 		want   bool
 	}{
 		"a new cluster":                {want: true},
-		"a load balancer enrols again": {later: sparseSource{dir: reports.MemberDir(config.DefaultReport)}},
+		"a load balancer enrols again": {later: sparseSource{dir: reports.MemberDir(dirs.Reports)}},
 		"a host registers":             {later: sparseSource{dir: "/services/web"}},
 		"the registry does not answer": {later: sparseSource{err: context.DeadlineExceeded}},
 		"load balancers do not report": {report: config.ReportOff},

@@ -11,10 +11,10 @@ import (
 	"path"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/registry/client"
 )
 

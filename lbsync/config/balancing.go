@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/setting"
 )
 
 // The values of [Balancing].Mode; empty is ModeHTTP.
@@ -97,10 +97,10 @@ func (v *Validator) balancing(path string, b Balancing) {
 	if b.Mode == ModeTCP && (b.HTTPCheck != nil || b.Cookie != "") {
 		v.Fault(path+".mode", "http_check and cookie need \"mode: %s\"", ModeHTTP)
 	}
-	if b.Cookie != "" && !pool.IsWord(b.Cookie) {
+	if b.Cookie != "" && !text.IsWord(b.Cookie) {
 		v.Fault(path+".cookie", "cookie must be a name of letters, digits, '.', '_' and '-'")
 	}
-	if b.Upstream != "" && !pool.IsWord(b.Upstream) {
+	if b.Upstream != "" && !text.IsWord(b.Upstream) {
 		v.Fault(path+".upstream", "upstream must be a name of letters, digits, '.', '_' and '-'")
 	}
 	v.verbatim(path, b)
@@ -119,7 +119,7 @@ func (v *Validator) balancing(path string, b Balancing) {
 		if t.Name != "" && !setting.IsHost(t.Name) {
 			v.Fault(path+".tls.name", "name must be a host name, like shop.example")
 		}
-		if t.CA != "" && (!filepath.IsAbs(t.CA) || !pool.ConsistsOf(t.CA, "/._-")) {
+		if t.CA != "" && (!filepath.IsAbs(t.CA) || !text.ConsistsOf(t.CA, "/._-")) {
 			v.Fault(path+".tls.ca", "ca must be an absolute path of letters, digits, '.', '_', '-' and '/'")
 		}
 	}
@@ -155,7 +155,7 @@ func (v *Validator) verbatim(path string, b Balancing) {
 		v.Fault(path+".verbatim", "verbatim cannot be combined with protocol, retry_on or a timeout: put those directives in extra")
 	case b.From != "" && !b.Verbatim:
 		v.Fault(path+".from", "from needs \"verbatim: true\"")
-	case !pool.ConsistsOf(b.From, "._:-"):
+	case !text.ConsistsOf(b.From, "._:-"):
 		v.Fault(path+".from", "from must be a name of letters, digits, '.', '_', ':' and '-'")
 	}
 }

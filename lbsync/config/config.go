@@ -9,7 +9,7 @@ import (
 	"regexp"
 
 	"rollcall/internal/base/yamlfile"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/guard"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 const (

@@ -9,8 +9,10 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // The ways to look at held hosts, the values of [Service].Probe; empty is ProbeTCP.
@@ -143,13 +145,13 @@ func (v *Validator) fallback(path string, s Service) {
 const ServiceNameRule = "must start with a letter and contain only a-z, 0-9, '_' and '-', at most 63 characters"
 
 // ServicesDir has a directory for each service, on a new HAProxy and in a cluster that machines join.
-const ServicesDir = "/services"
+const ServicesDir = dirs.Services
 
 // IsServiceName tells whether both balancers and host names can carry the name.
 func IsServiceName(s string) bool { return pool.IsServiceName(s) }
 
 func isPrefix(s string) bool {
-	if !strings.HasPrefix(s, "/") || len(s) > 512 || !pool.ConsistsOf(s, "/._-") {
+	if !strings.HasPrefix(s, "/") || len(s) > 512 || !text.ConsistsOf(s, "/._-") {
 		return false
 	}
 	for segment := range strings.SplitSeq(strings.TrimSuffix(s[1:], "/"), "/") {

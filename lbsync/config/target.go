@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/base/text"
 )
 
 // Target checks the file that a target writes, and the names of its services.
@@ -51,8 +51,8 @@ func (v *Validator) Unique(at, what string) {
 
 // Zone checks the name of an availability zone, which may be empty.
 func (v *Validator) Zone(at, zone string) {
-	if zone != "" && !pool.IsWord(zone) {
-		v.Fault(at, "zone must contain only letters, digits, '.', '_' and '-', at most %d characters", pool.MaxWordLen)
+	if zone != "" && !text.IsWord(zone) {
+		v.Fault(at, "zone must contain only letters, digits, '.', '_' and '-', at most %d characters", text.MaxWordLen)
 	}
 }
 

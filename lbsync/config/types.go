@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"rollcall/internal/model/dirs"
 )
 
 // Duration is a time in lbsync.yaml: a number with a unit, such as 200ms, 30s or 10m.
@@ -41,7 +43,7 @@ func scalar(text []byte) string {
 
 const (
 	// DefaultReport is the directory of the registry in which instances report.
-	DefaultReport = "/_lbsync"
+	DefaultReport = dirs.Reports
 	// ReportOff is the [Config].Report with which nothing is reported.
 	ReportOff = "none"
 )

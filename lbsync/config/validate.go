@@ -14,7 +14,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/base/text"
 )
 
 // A Validator checks what the types cannot, and knows where each value stands in the file.
@@ -115,7 +115,8 @@ func (v *Validator) Given(path string) bool { return v.node(path) != nil }
 // process checks what is about the process as a whole.
 func (v *Validator) process(c *Config) {
 	if c.Name != "" && !isInstanceName(c.Name) {
-		v.Fault("$.name", "name must start with a letter or digit and contain only letters, digits, '.', '_' and '-', at most %d characters", pool.MaxWordLen)
+		v.Fault("$.name", "name must start with a letter or digit and contain only letters, digits, '.', '_' and '-', at most %d characters",
+			text.MaxWordLen)
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); c.Listen != "" && err != nil {
 		v.Fault("$.listen", "listen must be HOST:PORT")
@@ -127,7 +128,7 @@ func (v *Validator) process(c *Config) {
 
 // isInstanceName tells whether a name can be a key of the registry that shows in listings.
 func isInstanceName(s string) bool {
-	return pool.IsWord(s) && pool.ConsistsOf(s[:1], "")
+	return text.IsWord(s) && text.ConsistsOf(s[:1], "")
 }
 
 // report refuses a place where reports would be taken for hosts.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // A poolEncoder writes pools as the JSON of [savedForm]. It encodes only the hosts of services that have changed since its previous call.

@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"rollcall/internal/base/stall"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // Options say which file to keep, and how.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"rollcall/internal/base/stall"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 )
 
 // A stateDir saves what a target has applied last: its pools, in case the registry is empty or unreachable at the next

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func TestStateRoundTrip(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // encode returns v as JSON with a final line feed. Members of maps are sorted.

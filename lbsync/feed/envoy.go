@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // EndpointType is the type of what [Envoy] returns, as Envoy names it.

@@ -7,8 +7,8 @@ import (
 	"net/http/httptest"
 	"net/netip"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/feed"
-	"rollcall/lbsync/pool"
 )
 
 // Prometheus asks for the targets of one service.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

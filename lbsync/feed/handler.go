@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // Where the feeds are. PathPrometheus has all services; a service's name may follow after a slash.

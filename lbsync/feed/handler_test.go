@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // fixed is a source of pools that are known, or are not.

@@ -3,7 +3,7 @@ package feed
 import (
 	"strconv"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // metaLabel begins our labels. Prometheus drops labels that begin with __ after relabelling, and promises "__meta_" to

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // The parts of Traefik's dynamic configuration that routes need. The rules mean the same in the syntaxes v2 and v3. A router names no entry points and

@@ -8,9 +8,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/feed"
-	"rollcall/lbsync/pool"
 )
 
 var blueAndGreen = []pool.Pool{{Name: "blue"}, {Name: "green"}}

@@ -1,9 +1,9 @@
 package feed
 
 import (
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // The parts of Traefik's dynamic configuration that the settings of services need. Traefik 2.11 and 3 know them all.

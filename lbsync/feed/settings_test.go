@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // "make test-traefik" shows that Traefik accepts these parts.

@@ -3,9 +3,9 @@ package feed
 import (
 	"slices"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // The dynamic configuration that Traefik's HTTP provider polls, cut down to services and routers. The names are those of

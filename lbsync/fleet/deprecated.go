@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 )
 
 const (
@@ -101,7 +101,7 @@ func NewService() Service {
 }
 
 func (s Service) AddMark(prefix, key, value string) {
-	drained := strings.TrimPrefix(key, drain.Dir)
+	drained := strings.TrimPrefix(key, dirs.Drains)
 	if name, ok := strings.CutPrefix(drained, strings.TrimSuffix(prefix, "/")+"/"); ok {
 		s.Drained[name] = value
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 // Balancers that differ are named, with what they do otherwise than the registry asks, and why. What has just changed does not count.

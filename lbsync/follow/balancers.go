@@ -4,7 +4,8 @@ import (
 	"maps"
 	"net/netip"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/guard"
 )
 
@@ -21,7 +22,7 @@ func (s *Service) SetBalancer(target string, backend guard.Backend, failing guar
 	defer s.mu.Unlock()
 	was := s.balancers[target]
 	if was.backend != backend || !maps.Equal(was.failing, failing) {
-		Wake(s.dirty)
+		notify.Wake(s.dirty)
 	}
 	s.balancers[target] = balancer{backend, failing, was.progress}
 }
@@ -36,7 +37,7 @@ func (s *Service) SetProgress(target string, progress map[netip.AddrPort]traffic
 	}
 	b.progress = progress
 	s.balancers[target] = b
-	Wake(s.dirty)
+	notify.Wake(s.dirty)
 }
 
 // joinBalancersLocked makes one of all. They get the same pool, so it fails open only if each of them would.

@@ -7,9 +7,10 @@ import (
 	"strings"
 	"sync"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/registry/client"
 )
@@ -39,7 +40,7 @@ var certificateRules = ledgerRules{
 
 // endsCertificate reports whether a fact is one of those that "registry https rm" leads to.
 func endsCertificate(key string, f fact) bool {
-	dir := path.Dir(https.Dir + "/" + key)
+	dir := path.Dir(dirs.HTTPS + "/" + key)
 	isSwitchedOff := f.Value == https.No && (dir == https.AddedDir || dir == https.ConfirmedDir)
 	return f.Removed || f.Value == https.Removed || isSwitchedOff
 }
@@ -48,13 +49,13 @@ func endsCertificate(key string, f fact) bool {
 // that the nodes use now.
 func isNeverKept(key string) bool {
 	isOfName := strings.Contains(key, "/")
-	return isForNodes(key) || !isOfName && https.Dir+"/"+key != https.EnabledKey
+	return isForNodes(key) || !isOfName && dirs.HTTPS+"/"+key != https.EnabledKey
 }
 
 // isForNodes reports whether a key is of no concern to load balancers.
 func isForNodes(key string) bool {
 	dir, _, _ := strings.Cut(key, "/")
-	dir = https.Dir + "/" + dir
+	dir = dirs.HTTPS + "/" + dir
 	return dir == https.OrdersDir || dir == https.RequestsDir
 }
 
@@ -69,8 +70,8 @@ func newCertificates(cfg *config.Config, o Options, routes *Routes) *Certificate
 		routes = newRoutes(nil, o, "")
 	}
 	c := &Certificates{routes: routes, client: registry.client}
-	c.mirror = o.newMirror(https.Dir, c)
-	c.mirror.ledger = o.newLedger(https.Dir, ledgerPath(cfg.SharedStateDir(), "registry-https.json"), certificateRules)
+	c.mirror = o.newMirror(dirs.HTTPS, c)
+	c.mirror.ledger = o.newLedger(dirs.HTTPS, ledgerPath(cfg.SharedStateDir(), "registry-https.json"), certificateRules)
 	return c
 }
 
@@ -104,7 +105,7 @@ func (c *Certificates) State() (*https.State, error) {
 		values := make(map[string]string, c.entries.len())
 		for e := range c.entries.all {
 			if !isForNodes(e.Key) {
-				values[https.Dir+"/"+e.Key] = e.Value
+				values[dirs.HTTPS+"/"+e.Key] = e.Value
 			}
 		}
 		c.state = https.NewState(values, c.state)

@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -96,8 +97,8 @@ func TestCertificatesSeeAllRoutes(t *testing.T) {
 	t.Parallel()
 	n := newTwoNodes(t, false)
 	n.joinAs(pki.Balancer)
-	n.set(route.Dir+"/a.test", "web", n.first)
-	n.set(route.Dir+"/b.test", "not a service", n.first)
+	n.set(dirs.Routes+"/a.test", "web", n.first)
+	n.set(dirs.Routes+"/b.test", "not a service", n.first)
 	for _, limits := range []route.Limits{nil, {{Domains: []string{"other.test"}, Services: []string{"*"}}}} {
 		n.cfg.Routes = limits
 		f, stop := n.follow(nil)
@@ -122,8 +123,8 @@ func TestCertificatesSeeKeptRoutes(t *testing.T) {
 	t.Parallel()
 	n := newTwoNodes(t, false)
 	n.joinAs(pki.Balancer)
-	n.set(route.Dir+"/a.test", "blue", n.second)
-	n.set(route.Dir+"/a.test", "green", n.first)
+	n.set(dirs.Routes+"/a.test", "blue", n.second)
+	n.set(dirs.Routes+"/a.test", "green", n.first)
 	f, _ := n.follow(nil)
 	n.want(f, "a.test=green")
 	nodetest.WantSoon(t, n.stopFirst)

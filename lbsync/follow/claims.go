@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/lbsync/config"
 )
 
@@ -47,7 +48,7 @@ func (c *claims) add(now time.Time, by *Service, addrs []netip.AddrPort) {
 		c.byAddr[addr] = claim{by.Name, by.Prefix(), now}
 	}
 	for s := range c.holders {
-		Wake(s.dirty)
+		notify.Wake(s.dirty)
 	}
 	clear(c.holders)
 }

@@ -11,7 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
 	"rollcall/registry/client"
 )
 
@@ -50,8 +52,8 @@ func (q questions) with(prefix, id string, isOpen bool) questions {
 // newDrains returns drains that save their ledger in a file, unless its path is empty.
 func newDrains(o Options, ledgerFile string) *drains {
 	d := &drains{log: o.Logger, services: map[*Service]bool{}}
-	d.mirror = o.newMirror(drain.Dir, d)
-	d.mirror.ledger = o.newLedger(drain.Dir, ledgerFile, drainRules)
+	d.mirror = o.newMirror(dirs.Drains, d)
+	d.mirror.ledger = o.newLedger(dirs.Drains, ledgerFile, drainRules)
 	return d
 }
 
@@ -153,7 +155,7 @@ func (d *drains) edit(edits markEdits, open questions) {
 			s.mirror.ask()
 		}
 		if before == nil || edits.concern(s, dirs) {
-			Wake(s.dirty)
+			notify.Wake(s.dirty)
 		}
 	}
 }

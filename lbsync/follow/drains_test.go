@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 )
 
 // A mark wakes the services that have its key or its machine, also when it ends or goes. A question wakes the one that it is about.

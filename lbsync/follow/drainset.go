@@ -7,8 +7,8 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
 )
 
 // A drainSet has the marks at one moment. Nobody changes it. Marks outlast their hosts, so there may be far more marks than hosts.

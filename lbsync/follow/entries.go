@@ -7,8 +7,8 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // An entrySet has the entries below a prefix, sorted by key.

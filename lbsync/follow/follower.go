@@ -13,9 +13,10 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/timing"
 )
 
@@ -197,7 +198,7 @@ func (f *Follower) wakeRoutes() {
 func (f *Follower) wakeServices(names []string) {
 	for _, s := range f.running() {
 		if slices.Contains(names, s.Name) {
-			Wake(s.dirty)
+			notify.Wake(s.dirty)
 		}
 	}
 }

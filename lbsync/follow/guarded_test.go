@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // newListed returns a function that lists entries, decides, and returns the reasons of what is rejected, by key.

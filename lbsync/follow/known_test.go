@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/pool"
 )
 
 // listOnly is a registry of one moment.

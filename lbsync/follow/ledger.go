@@ -8,8 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/registry/client"
 )
 
@@ -140,7 +141,7 @@ func (l *ledger) correct(found fileListing, fates map[string]client.Fate) listin
 	corrected, newer := l.mergeLocked(found, fates)
 	if l.record.ListedAt.IsZero() {
 		l.record.Since = time.Now()
-		Wake(l.changed)
+		notify.Wake(l.changed)
 	}
 	l.record.ListedAt = time.Now()
 	l.record.Index = found.index
@@ -188,7 +189,7 @@ func (l *ledger) mergeLocked(found fileListing, fates map[string]client.Fate) (c
 		}
 	}
 	if !maps.Equal(before.Facts, l.record.Facts) {
-		Wake(l.changed)
+		notify.Wake(l.changed)
 	}
 	return corrected, newer
 }
@@ -283,7 +284,7 @@ func (l *ledger) admit(e event) Change {
 func (l *ledger) recordLocked(key string, f fact) {
 	l.record.Facts[key] = f
 	l.record.ListedAt = time.Now()
-	Wake(l.changed)
+	notify.Wake(l.changed)
 	if l.newer[key] {
 		rest := maps.Clone(l.newer)
 		delete(rest, key)

@@ -14,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/registry/client"

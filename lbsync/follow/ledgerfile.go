@@ -14,8 +14,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/stall"
-	"rollcall/lbsync/timing"
 )
 
 // After it has written its file, a ledger waits saveRest times as long as that took, between saveGap and maxSaveGap.
@@ -83,10 +84,10 @@ func (l *ledger) run(ctx context.Context) {
 			}
 			gap := min(max(saveGap, saveRest*time.Since(began)), maxSaveGap)
 			if failed = err != nil; failed && ctx.Err() == nil && !errors.Is(err, stall.ErrStalled) { // That needs no retry.
-				Wake(l.changed)
+				notify.Wake(l.changed)
 				gap = maxSaveGap
 			}
-			timing.Sleep(ctx, gap)
+			sleep.For(ctx, gap)
 		case <-ctx.Done():
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/route"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"

@@ -13,8 +13,9 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // A host that has registered an address of its balancer would get its own requests back, in a circle that fills all connections. One
@@ -173,7 +174,7 @@ func parseListener(s string) listener {
 	host, ports := "", s
 	if colon := strings.LastIndexByte(s, ':'); colon >= 0 && !strings.HasSuffix(s, "]") {
 		host, ports = s[:colon], s[colon+1:]
-	} else if strings.Trim(s, "0123456789") != "" && pool.ConsistsOf(s, ".:-[]") {
+	} else if strings.Trim(s, "0123456789") != "" && text.ConsistsOf(s, ".:-[]") {
 		host, ports = s, "80" // nginx listens there if no port is given.
 	}
 	first, last, isRange := strings.Cut(ports, "-")

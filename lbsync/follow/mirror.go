@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 
@@ -133,9 +135,9 @@ func (m *mirror) inherit(previous *mirror) {
 
 // ask has the prefix listed again. Any goroutine may call it.
 func (m *mirror) ask() {
-	Wake(m.asked)
+	notify.Wake(m.asked)
 	if m.partOf != nil {
-		Wake(m.partOf.asked)
+		notify.Wake(m.partOf.asked)
 	}
 }
 
@@ -170,9 +172,9 @@ func (m *mirror) run(ctx context.Context) {
 			m.reader.fail(err)
 		}
 		if retries := max(failures, relists-freeRelists); retries > 0 {
-			timing.Sleep(ctx, m.timing.RegistryRetry(retries))
+			sleep.For(ctx, m.timing.RegistryRetry(retries))
 		}
-		timing.Sleep(ctx, m.timing.ListGap-time.Since(listed))
+		sleep.For(ctx, m.timing.ListGap-time.Since(listed))
 	}
 }
 

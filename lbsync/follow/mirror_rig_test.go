@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/direct"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"

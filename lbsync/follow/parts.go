@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 	"rollcall/registry/client"
 )
 

@@ -16,7 +16,6 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
-	"rollcall/lbsync/timing"
 )
 
 const (
@@ -130,7 +129,7 @@ func (s *Service) Accepts(ctx context.Context, hosts []netip.AddrPort) bool {
 func (p *prober) accepts(ctx context.Context, addr netip.AddrPort) bool {
 	begun, answered, _ := p.try(ctx, addr, p.routeSlots)
 	if !answered {
-		timing.Sleep(ctx, time.Until(begun.Add(probePause)))
+		sleep.For(ctx, time.Until(begun.Add(probePause)))
 		_, answered, _ = p.try(ctx, addr, p.routeSlots)
 	}
 	return answered

@@ -10,12 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/timing"
 )
 
 // maxLoggedNames is how many names a log line has.
@@ -28,7 +29,7 @@ func (s *Service) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		next := s.decide(ctx, &probes)
-		timing.Sleep(ctx, time.Since(began)) // With thousands of hosts, a decision keeps the mirror waiting. It gets half of the time.
+		sleep.For(ctx, time.Since(began)) // With thousands of hosts, a decision keeps the mirror waiting. It gets half of the time.
 		select {
 		case <-s.dirty:
 		case <-time.After(time.Until(next)):
@@ -148,7 +149,7 @@ func (s *Service) observe(ctx context.Context) {
 func (s *Service) noteMachinesLocked(machines []string) {
 	s.machines, s.marksEnd = machines, s.drained.nextEnd(s.conf.Prefix, machines)
 	if s.drains.current(time.Now()) != s.drained {
-		Wake(s.dirty)
+		notify.Wake(s.dirty)
 	}
 }
 
@@ -256,7 +257,7 @@ func (s *Service) probe(ctx context.Context, addr netip.AddrPort) {
 	s.mu.Lock()
 	s.guard.Answered(time.Now(), addr, answer)
 	s.mu.Unlock()
-	Wake(s.dirty)
+	notify.Wake(s.dirty)
 }
 
 // Release drops all held hosts, those of the second site as well, and returns how many these were.
@@ -269,7 +270,7 @@ func (s *Service) Release() int {
 	n += s.guard.Release(time.Now())
 	s.mu.Unlock()
 	s.log.Warn("held hosts released by the operator", "hosts", n)
-	Wake(s.dirty)
+	notify.Wake(s.dirty)
 	return n
 }
 

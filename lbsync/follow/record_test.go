@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/setting"
 	"rollcall/registry/client"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/reports"
 )
 
 // A Ref is the entry that an address comes from.

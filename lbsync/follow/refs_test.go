@@ -7,9 +7,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 func refAddr(i int) netip.AddrPort {

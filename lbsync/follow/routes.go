@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // removalAge is how long a deletion is remembered. Each load balancer's table has taken it long before.
@@ -54,8 +55,8 @@ type RouteSnapshot struct {
 // newRoutes returns routes that save their ledger in a file, unless its path is empty.
 func newRoutes(limits route.Limits, o Options, ledgerFile string) *Routes {
 	r := &Routes{limits: limits, routesState: &routesState{deletedAt: map[route.Name]time.Time{}, marks: map[string]routeMark{}}}
-	r.mirror = o.newMirror(route.Dir, r)
-	r.mirror.ledger = o.newLedger(route.Dir, ledgerFile, routeRules)
+	r.mirror = o.newMirror(dirs.Routes, r)
+	r.mirror.ledger = o.newLedger(dirs.Routes, ledgerFile, routeRules)
 	r.mirror.needsCause = isRouteKey
 	return r
 }
@@ -77,7 +78,7 @@ var routeRules = ledgerRules{
 func isOldTombstone(key string, tombstone version, facts map[string]fact) bool {
 	name, id, isMark := route.ParseMark(key)
 	return isMark && id == "" && slices.ContainsFunc([]string{name.Key(), name.HostKey()}, func(key string) bool {
-		known := facts[strings.TrimPrefix(key, route.Dir+"/")]
+		known := facts[strings.TrimPrefix(key, dirs.Routes+"/")]
 		return !known.Removed && known.Version > tombstone
 	})
 }

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
@@ -34,13 +35,13 @@ func TestRouteRemovalsBetweenConfigurations(t *testing.T) {
 		previous = f
 	}
 	for _, key := range []string{"a", "b", "c", "c@removed"} {
-		registry.Set(route.Dir, key, "web")
+		registry.Set(dirs.Routes, key, "web")
 	}
 	next()
-	registry.Delete(route.Dir, "a")
+	registry.Delete(dirs.Routes, "a")
 	next("a")
-	registry.Set(route.Dir, "a", "web")
+	registry.Set(dirs.Routes, "a", "web")
 	next()
-	registry.Forget(route.Dir)
+	registry.Forget(dirs.Routes)
 	next()
 }

@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"

@@ -11,12 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/internal/overlay"
-	"rollcall/lbsync/pool"
+	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/timing"
 )
 
@@ -123,7 +124,7 @@ func newService(name string, conf config.Service, o Options) *Service {
 
 // withSettings returns the service's configuration with the registry's settings.
 func (s *Service) withSettings(wanted setting.Values) config.Service {
-	return overlay.Apply(s.Name, s.conf, overlay.Resolve(s.Name, s.conf, wanted).Followed())
+	return settings.Apply(s.Name, s.conf, settings.Resolve(s.Name, s.conf, wanted).Followed())
 }
 
 func (s *Service) wantedSettings() setting.Values { return s.settings.Snapshot().Values[s.Name] }
@@ -173,7 +174,7 @@ func (s *Service) update(_ context.Context, u update) {
 		s.noteContactLocked()
 	}
 	if u.isListing || hasNewAnswers || s.view.dirty {
-		Wake(s.dirty)
+		notify.Wake(s.dirty)
 	}
 }
 
@@ -183,7 +184,7 @@ func (s *Service) noteContactLocked() {
 		s.log.Info("registry reachable again")
 	}
 	if !s.contact.reachable && s.contact.failures > 0 && s.back != nil {
-		Wake(s.back)
+		notify.Wake(s.back)
 	}
 	s.contact.reachable, s.contact.last, s.contact.warned = true, now, false
 	s.guard.Contact(now, true)

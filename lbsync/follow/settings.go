@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/internal/overlay"
-	"rollcall/lbsync/pool"
+	"rollcall/lbsync/internal/settings"
 	"rollcall/registry/client"
 )
 
@@ -35,16 +36,16 @@ type Settings struct {
 	files        settingsFiles
 	failingSince time.Time
 
-	current      atomic.Pointer[overlay.Registry]
+	current      atomic.Pointer[settings.Registry]
 	hasAnswered  atomic.Bool // whether the registry has, also by a refusal
 	isUnreadable atomic.Bool
 }
 
 func newSettings(o Options, ledgerFile string) *Settings {
 	s := &Settings{log: o.Logger, wakeServices: func([]string) {}, files: settingsFiles{log: o.Logger}}
-	s.current.Store(&overlay.Registry{})
-	s.mirror = o.newMirror(setting.Dir, s)
-	s.mirror.ledger = o.newLedger(setting.Dir, ledgerFile, settingRules)
+	s.current.Store(&settings.Registry{})
+	s.mirror = o.newMirror(dirs.Settings, s)
+	s.mirror.ledger = o.newLedger(dirs.Settings, ledgerFile, settingRules)
 	s.mirror.needsCause = func(key string) bool { return !isSettingQuestion(key) }
 	return s
 }
@@ -65,7 +66,7 @@ func isSettingQuestion(key string) bool {
 func (s *Settings) Watch(changed chan<- struct{}) { s.watchers = append(s.watchers, changed) }
 
 // Snapshot returns the same pointer until something changes. No service has a pool from the registry before the snapshot is from there too.
-func (s *Settings) Snapshot() *overlay.Registry { return s.current.Load() }
+func (s *Settings) Snapshot() *settings.Registry { return s.current.Load() }
 
 // UseSaved begins with the settings that an earlier run has saved in one of some files. Call it before the Follower runs.
 func (s *Settings) UseSaved(paths []string) {
@@ -78,7 +79,7 @@ func (s *Settings) UseSaved(paths []string) {
 }
 
 // UseApplied adds the settings that a load balancer had in an earlier run, if [Settings.UseSaved] has found no file.
-func (s *Settings) UseApplied(applied overlay.Table) {
+func (s *Settings) UseApplied(applied settings.Table) {
 	if s.hasAnswered.Load() || s.hasSaved {
 		return
 	}
@@ -88,7 +89,7 @@ func (s *Settings) UseApplied(applied overlay.Table) {
 }
 
 func (s *Settings) begin(saved savedSettings) {
-	values := overlay.Table{}
+	values := settings.Table{}
 	var entries []pool.Entry
 	for key, value := range saved.Settings {
 		e := setting.ParseEntry(key, value)
@@ -96,17 +97,17 @@ func (s *Settings) begin(saved savedSettings) {
 		entries = append(entries, pool.Entry{Key: key, Value: value})
 	}
 	s.mirror.remember(entries, saved.Index)
-	s.current.Store(&overlay.Registry{Values: values})
+	s.current.Store(&settings.Registry{Values: values})
 }
 
 // SaveTo has each change saved in some files before it takes effect. Call it before the Follower runs.
 func (s *Settings) SaveTo(paths []string) { s.files.paths = paths }
 
-func placeOf(e setting.Entry) overlay.Place { return overlay.Place{Service: e.Service, Name: e.Name} }
+func placeOf(e setting.Entry) settings.Place { return settings.Place{Service: e.Service, Name: e.Name} }
 
 func (s *Settings) update(_ context.Context, u update) {
 	previous := s.Snapshot()
-	next := &overlay.Registry{Values: overlay.Table{}, Kept: map[overlay.Place]bool{}, Questions: map[string]string{}}
+	next := &settings.Registry{Values: settings.Table{}, Kept: map[settings.Place]bool{}, Questions: map[string]string{}}
 	maps.Copy(next.Values, previous.Values)
 	maps.Copy(next.Kept, previous.Kept)
 	maps.Copy(next.Questions, previous.Questions)
@@ -130,7 +131,7 @@ func (s *Settings) update(_ context.Context, u update) {
 	s.isUnreadable.Store(false)
 }
 
-func (s *Settings) set(r *overlay.Registry, entry pool.Entry) {
+func (s *Settings) set(r *settings.Registry, entry pool.Entry) {
 	if service, id, isQuestion := setting.ParseQuestion(entry.Key); isQuestion {
 		r.Questions[id] = service
 		return
@@ -144,7 +145,7 @@ func (s *Settings) set(r *overlay.Registry, entry pool.Entry) {
 	s.change(r, placeOf(e), e.Value)
 }
 
-func (s *Settings) remove(r *overlay.Registry, key string, cause guard.Cause) {
+func (s *Settings) remove(r *settings.Registry, key string, cause guard.Cause) {
 	at := placeOf(setting.ParseEntry(key, setting.Unset))
 	_, id, isQuestion := setting.ParseQuestion(key)
 	switch {
@@ -157,13 +158,13 @@ func (s *Settings) remove(r *overlay.Registry, key string, cause guard.Cause) {
 	}
 }
 
-func keep(r *overlay.Registry, at overlay.Place) {
+func keep(r *settings.Registry, at settings.Place) {
 	if r.Values[at.Service][at.Name] != "" {
 		r.Kept[at] = true
 	}
 }
 
-func (s *Settings) change(r *overlay.Registry, at overlay.Place, value string) {
+func (s *Settings) change(r *settings.Registry, at settings.Place, value string) {
 	if r.Values[at.Service][at.Name] != value && s.hasAnswered.Load() {
 		s.log.Info("setting changed", "service", at.Service, "setting", at.Name, "value", cmp.Or(value, setting.Unset))
 	}

@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -79,7 +80,7 @@ func TestFileInPlaceOfTheSettingsHoldsUpNoHost(t *testing.T) {
 	n := newTwoNodes(t, false)
 	n.cfg.Services = map[string]config.Service{"api": {Prefix: "/api"}}
 	n.set("/api/h", "127.0.0.1:8080", n.first)
-	n.set(setting.Dir, "x", n.first)
+	n.set(dirs.Settings, "x", n.first)
 	began := time.Now()
 	f, _ := n.follow(nil)
 	nodetest.Eventually(t, "1", func() string { return strconv.Itoa(len(f.Service("api").Status().Hosts)) })

@@ -11,7 +11,7 @@ import (
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/stall"
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 )
 
 // settingsFiles are copies of the last good settings, for a start without the registry. There is no file before the first setting.
@@ -51,7 +51,7 @@ func (f *settingsFiles) load(paths []string) (latest savedSettings) {
 }
 
 // save writes the files after a change, and after a failure.
-func (f *settingsFiles) save(values overlay.Table, index uint64, haveChanged bool) {
+func (f *settingsFiles) save(values settings.Table, index uint64, haveChanged bool) {
 	if f.isCurrent && !haveChanged {
 		return
 	}
@@ -67,7 +67,7 @@ func (f *settingsFiles) save(values overlay.Table, index uint64, haveChanged boo
 	f.isCurrent = err == nil
 }
 
-func keysOf(values overlay.Table) map[string]string {
+func keysOf(values settings.Table) map[string]string {
 	keys := map[string]string{}
 	for service, all := range values {
 		for name, value := range all {

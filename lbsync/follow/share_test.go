@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // The second site helps at once, and stops only when enough own hosts have been alive for a while.

@@ -1,19 +1,18 @@
 package follow
 
-import "context"
+import (
+	"context"
+
+	"rollcall/internal/base/notify"
+)
 
 // Wake sends a signal to a channel with one slot, if that has none already.
-func Wake(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
-}
+func Wake(signal chan<- struct{}) { notify.Wake(signal) }
 
 // wake signals to all channels.
 func wake(signals []chan<- struct{}) {
 	for _, c := range signals {
-		Wake(c)
+		notify.Wake(c)
 	}
 }
 

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 // A Snapshot is a pool with the facts that targets need about it.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // The entries do not depend on the previous ones, which stay as they are. Equal ones are not copied.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

@@ -3,8 +3,8 @@ package follow
 import (
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // ServiceStats describe one pool.

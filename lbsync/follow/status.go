@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/reports"
 )
 
 // ServiceStatus is what is known and decided of one service.

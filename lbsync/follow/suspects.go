@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/lbsync/guard"
 	"rollcall/registry/client"
 )
@@ -52,7 +53,7 @@ func (s *Service) readLease(ctx context.Context, reader LeaseReader, h guard.Sus
 	s.mu.Lock()
 	s.guard.LeaseRead(time.Now(), h.Addr, lease.Age, lease.TTL)
 	s.mu.Unlock()
-	Wake(s.dirty)
+	notify.Wake(s.dirty)
 }
 
 func (s *Service) connect(ctx context.Context, h guard.Suspect) {
@@ -64,5 +65,5 @@ func (s *Service) connect(ctx context.Context, h guard.Suspect) {
 	s.mu.Lock()
 	s.guard.Connected(h.Addr)
 	s.mu.Unlock()
-	Wake(s.dirty)
+	notify.Wake(s.dirty)
 }

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 )
@@ -64,7 +65,7 @@ func (f *Follower) publish(services, starting []*Service) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Services, f.starting = services, starting
-	Wake(f.changed)
+	notify.Wake(f.changed)
 }
 
 // awaitPools waits until the pools of the services are known, for a limited time.

@@ -1,8 +1,8 @@
 package follow
 
 import (
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // A view collects the updates of a service between two decisions. It is not safe for concurrent use.

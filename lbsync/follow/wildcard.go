@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // A Discovery sees all that is below prefixes such as /services/*, through the watch that their services share. That watch waits for its
@@ -97,7 +96,7 @@ func (w *wildcard) useListing(entries []pool.Entry) {
 func addDirectories(names map[string]bool, entries []pool.Entry) {
 	for _, e := range entries {
 		name, _, isBelow := strings.Cut(e.Key, "/")
-		if isBelow && !names[name] && config.IsServiceName(name) {
+		if isBelow && !names[name] && pool.IsServiceName(name) {
 			names[name] = true
 		}
 	}

@@ -15,15 +15,15 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )

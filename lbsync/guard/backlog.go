@@ -3,7 +3,7 @@ package guard
 import (
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 )
 
 // A backlog is the requests that wait for one host. Counters do not say which request an answer is for, so it counts for the newest.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // BenchmarkGuard observes and decides for 4,000 hosts: unchanged, with one host's weight changing, with all of them held.

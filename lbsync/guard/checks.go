@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/model/healthcheck"
 )
 
 // A Result is that of a balancer's latest check of a server.

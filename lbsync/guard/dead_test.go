@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 const agentTTL = 15 * time.Second

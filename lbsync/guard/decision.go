@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/pool"
 )
 
 // build makes the decision from the hosts' states.

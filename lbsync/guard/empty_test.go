@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func fallbackPolicy(p *Policy) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // An entry says down when its agent's check fails, and drain when its host is terminating. This file applies the rule of rule.go to them.

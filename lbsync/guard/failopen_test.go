@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // say has hosts say a state, as their agents do.

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
 )
 
 // Cause says why a key is no longer listed.

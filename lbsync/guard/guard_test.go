@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // TestLoss tells how many hosts of 50 stay, for each cause.

@@ -3,8 +3,8 @@ package guard
 import (
 	"slices"
 
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/traffic"
 )
 
 // The package traffic says whether a host whose check times out is busy or hangs. A hung host has no part in an overload, so it leaves as

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 )
 
 // count has the load balancer count the progress of the first hosts.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func TestMaxHold(t *testing.T) {

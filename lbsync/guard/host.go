@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // hostState says whether a host is in the pool, and why.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // handleListed takes a host that the registry lists.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
 )
 
 // This file applies the comparison of siblings.go to the requests that a balancer has counted. A host that fails far more of them than the

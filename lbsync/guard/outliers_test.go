@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 )
 
 // readingsRig decides on readings that are 100 ms apart. A reading has a letter for each host:

@@ -3,7 +3,7 @@ package guard
 import (
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // Policy is how a pool is protected, see the keys of a service in lbsync.yaml for what each setting means.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 )
 
 func TestOutliersProbation(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func TestProbesAreNamedOnce(t *testing.T) {

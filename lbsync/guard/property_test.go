@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // TestGuardProperties runs random histories and checks the promises after every step.

@@ -3,8 +3,8 @@ package guard
 import (
 	"net/netip"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 )
 
 // Which side of a route gets the requests: the one whose best host is better. A host is as ready as both its entry and the load balancer's

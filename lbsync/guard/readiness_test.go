@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 )
 
 func TestReadiness(t *testing.T) {

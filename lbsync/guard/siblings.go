@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/pool"
 )
 
 // What most hosts do together is the state of the service, and removing hosts does not cure it. So a host that fails its agent's check is

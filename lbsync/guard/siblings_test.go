@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 )
 
 // What agents write.

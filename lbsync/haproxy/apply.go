@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/timing"
 )
 
 // apply sends the commands of a plan. It returns how many have worked, without deletions of disabled servers, and why a
@@ -80,6 +80,6 @@ func (w idleWaiter) send(ctx context.Context, command string, more ...string) (s
 		if err != nil || !hasConnections(reply) || isLast {
 			return reply, err
 		}
-		timing.Sleep(ctx, idleCloseTime/20)
+		sleep.For(ctx, idleCloseTime/20)
 	}
 }

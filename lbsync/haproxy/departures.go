@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // departures are the servers of old workers that the serving worker no longer has in service. The map never changes.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/haproxyconf"
 )

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
-	"rollcall/lbsync/pool"
 )
 
 // A target is what a syncer keeps in step with the registry: one file of one HAProxy.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/timing"
 )
 
 // A server gets no traffic before it has passed the backend's check. But HAProxy takes a new server for healthy, checks it only after an
@@ -70,7 +70,7 @@ func (p plan) runFirstChecks(ctx context.Context, r *round, cache *workerCache, 
 	ctx, cancel := context.WithTimeout(ctx, slowPoll+extraTime)
 	defer cancel()
 	for began, pending := time.Now(), slices.Clone(copies); len(pending) > 0 && time.Since(began) < firstCheckTimeout+extraTime; {
-		timing.Sleep(ctx, max(firstCheckPoll, time.Since(began)/8))
+		sleep.For(ctx, max(firstCheckPoll, time.Since(began)/8))
 		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, r) })
 		if len(pending) > 0 && time.Since(began) > 2*copyOverdue {
 			err := r.checkServing(ctx)

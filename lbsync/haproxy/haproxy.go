@@ -64,13 +64,13 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/knock"
-	"rollcall/lbsync/timing"
 )
 
 const (
@@ -68,7 +68,7 @@ func (k *healthKeeper) run(ctx context.Context, log *slog.Logger, services func(
 		k.startProbes(ctx, &probes)
 		ignored = logIgnored(log, ignored, k.ignoredChecks())
 		pause := pollPause(time.Since(began), len(ignored) > 0, k.atRisk())
-		timing.Sleep(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(services()))*rowGap))
+		sleep.For(ctx, max(pause, time.Duration(min(rows, fewServers))*rowGap, time.Duration(len(services()))*rowGap))
 	}
 }
 
@@ -385,7 +385,7 @@ func (k *healthKeeper) awaitSuccessors(ctx context.Context, r *round, names []st
 		if !slices.ContainsFunc(names, k.expectsSuccessor) {
 			return nil
 		}
-		timing.Sleep(waiting, openInterval)
+		sleep.For(waiting, openInterval)
 	}
 	k.setOverdue(names)
 	return k.pollWithin(ctx, r, names)

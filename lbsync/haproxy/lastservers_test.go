@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // A layout has the hosts of each service, as in "a b:drain". The host "sick" fails a check of /healthz, and "slow" never answers it.

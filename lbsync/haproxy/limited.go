@@ -11,9 +11,9 @@ import (
 	"sort"
 	"strings"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // A meter counts the bytes of HAProxy's replies, without the polls for a first check: their number depends on timing.

@@ -15,10 +15,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // A simulatedWorker is a HAProxy with a [simulation] for each backend. It also answers as its master.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 )
 
 // An old worker follows the routes as far as it has hosts for them. Once it has only streams, the other routes lead to [Unavailable], which

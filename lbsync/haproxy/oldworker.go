@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/internal/haproxyconf"
-	"rollcall/lbsync/pool"
 )
 
 // Nobody can change the servers of an old worker, and each of its idle clients may send one more request to any of them. Those clients are

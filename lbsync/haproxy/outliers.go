@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/guard"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // An outlierRig is HAProxy under load with three hosts, of which the first can be broken.

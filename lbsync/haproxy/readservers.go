@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 const (

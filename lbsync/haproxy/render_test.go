@@ -12,11 +12,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -101,7 +101,7 @@ func TestRenderGolden(t *testing.T) {
 // HAProxy 3.3 refuses a frontend with the name of a backend.
 func TestNoServiceHasTheNameOfTheFrontend(t *testing.T) {
 	_, rest, _ := strings.Cut(builtIn, "\nfrontend ")
-	if name, _, _ := strings.Cut(rest, "\n"); config.IsServiceName(name) {
+	if name, _, _ := strings.Cut(rest, "\n"); pool.IsServiceName(name) {
 		t.Errorf("a service may have the name %q", name)
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 )
 
-// A resolver is HAProxy's [overlay.Resolver].
+// A resolver is HAProxy's [settings.Resolver].
 type resolver struct {
 	renderer *renderer
 	// files were read when the worker was first seen. HAProxy does not run later edits.
@@ -37,16 +37,16 @@ func (r *resolver) update() {
 	}
 }
 
-// Revision implements [overlay.Resolver].
+// Revision implements [settings.Resolver].
 func (r *resolver) Revision() uint64 { return r.revision }
 
-// Resolve implements [overlay.Resolver]. It follows HAProxy, in which later lines win: the defaults, lbsync's lines, extra, and the rest
+// Resolve implements [settings.Resolver]. It follows HAProxy, in which later lines win: the defaults, lbsync's lines, extra, and the rest
 // of the template.
 func (r *resolver) Resolve(service string, own config.Service, wanted setting.Values) setting.States {
 	own, hasJoinTunnel := withoutJoinTunnel(own)
 	b := resolution{
 		renderer: r.renderer, frame: r.survey.frameOf(service, own.From), service: service, own: own, wanted: wanted,
-		states: overlay.Resolve(service, own, wanted),
+		states: settings.Resolve(service, own, wanted),
 	}
 	if b.hasLines {
 		b.extra = extraDirectives(own.Balancing)
@@ -128,7 +128,7 @@ func (b *resolution) last(name setting.Name) (d directive, source setting.Source
 		return d, setting.FromBalancer, fmt.Sprintf("remove %q from %s, and reload lbsync", d.keyword, b.renderer.conf.Template)
 	}
 	if d, has := b.extra[name]; has {
-		return d, setting.FromYAML, overlay.RemoveHelp(b.service, b.own, fmt.Sprintf("%q in extra.haproxy", d.keyword))
+		return d, setting.FromYAML, settings.RemoveHelp(b.service, b.own, fmt.Sprintf("%q in extra.haproxy", d.keyword))
 	}
 	if d, has := b.before[name]; has {
 		return d, setting.FromBalancer, fmt.Sprintf("remove %q from HAProxy's defaults, and reload HAProxy and lbsync", d.keyword)
@@ -259,13 +259,13 @@ func (b *resolution) addHelp(name setting.Name) string {
 	if !b.hasLines {
 		return fmt.Sprintf("the template does not use .Lines; %s to the backend in %s, and reload lbsync", add, b.renderer.conf.Template)
 	}
-	section := overlay.Section(b.service, b.own)
+	section := settings.Section(b.service, b.own)
 	return fmt.Sprintf("the backend is verbatim; %s to %s.extra.haproxy in lbsync.yaml, and reload lbsync", add, section)
 }
 
 // linesToAdd returns the lines for one setting; none if a line has to be removed instead.
 func linesToAdd(service string, name setting.Name, value string) []string {
-	b := overlay.Apply(service, config.Service{}, setting.Values{name: value}).Balancing
+	b := settings.Apply(service, config.Service{}, setting.Values{name: value}).Balancing
 	switch name {
 	case setting.ResponseTimeout:
 		return []string{"timeout server " + value}
@@ -298,7 +298,7 @@ func (b *resolution) takeRetryCount() {
 // deriveTimeouts fills in each timeout that follows from the other.
 func (b *resolution) deriveTimeouts() {
 	if b.isRendered() && b.after[setting.ResponseTimeout].keyword == "" {
-		applied := overlay.Apply(b.service, b.own, b.states.Followed())
+		applied := settings.Apply(b.service, b.own, b.states.Followed())
 		if raised := b.renderer.serverTimeout(b.service, applied.Balancing); raised > 0 {
 			b.setDefault(setting.ResponseTimeout, setting.FormatTimeout(raised), setting.FromDefault)
 		}
@@ -345,7 +345,7 @@ func (b *resolution) takeFailOpen() {
 			"HAProxy has a fallback for this backend; remove its errorfile 503, its static server or the rule with nbsrv")
 	case !b.isSet(setting.FailOpen) && backend.Strict:
 		help := fmt.Sprintf(`the backend is verbatim; add "fail_open: true" to %s in lbsync.yaml, and reload lbsync`,
-			overlay.Section(b.service, b.own))
+			settings.Section(b.service, b.own))
 		b.fix(setting.FailOpen, setting.False, setting.FromBalancer, help)
 	}
 }
@@ -361,7 +361,7 @@ func (b *resolution) takeOutlierDetection() {
 		b.setDefault(name, setting.True, source)
 	}
 	if why := b.outlierObstacle(); why != "" {
-		b.states[name] = overlay.WithoutEffect(b.states[name], b.wanted[name], why)
+		b.states[name] = settings.WithoutEffect(b.states[name], b.wanted[name], why)
 	}
 }
 

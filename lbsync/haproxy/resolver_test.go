@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // A resolveCase is a load balancer with Debian's timeouts and the service web.
@@ -62,7 +62,7 @@ func (c resolveCase) resolve(t *testing.T, wanted setting.Values) (setting.State
 	t.Helper()
 	target, own := c.open(t)
 	states := target.Settings.Resolve("web", own, wanted)
-	options := map[string]config.Service{"web": overlay.Apply("web", own, states.Followed())}
+	options := map[string]config.Service{"web": settings.Apply("web", own, states.Followed())}
 	if err := target.SetServices([]string{"web", "api"}, options); err != nil {
 		t.Fatal(err)
 	}

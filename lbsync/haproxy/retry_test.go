@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 func TestWhichBackendsRetry(t *testing.T) {

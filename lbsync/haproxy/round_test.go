@@ -16,10 +16,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 type testConnection struct {

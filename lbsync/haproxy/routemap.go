@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/route/haproxyrules"
 )
 
 // The map has a line for each route. Its key ends in a slash, so that /api does not match /apix. Its value is a backend, or two with the

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"

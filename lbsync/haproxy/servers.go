@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 )
 

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 )
 

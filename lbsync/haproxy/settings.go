@@ -6,9 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // maxSocketLen is the longest path to which HAProxy can bind a socket, in bytes. The kernel accepts 107; HAProxy first
@@ -111,7 +112,7 @@ func (t *Settings) checkRoutes(v *config.Validator, at string) {
 	}
 	v.Routes(at)
 	v.Unique(at, t.RoutesMap)
-	if !filepath.IsAbs(t.RoutesMap) || filepath.Clean(t.RoutesMap) != t.RoutesMap || !pool.ConsistsOf(t.RoutesMap, "/._-") {
+	if !filepath.IsAbs(t.RoutesMap) || filepath.Clean(t.RoutesMap) != t.RoutesMap || !text.ConsistsOf(t.RoutesMap, "/._-") {
 		v.Fault(at, "routes_map must be an absolute path of letters, digits, '.', '_', '-' and '/'")
 	}
 	if t.RuntimeSocket == "" {
@@ -125,7 +126,7 @@ func checkSocket(v *config.Validator, at, path string) {
 	switch {
 	case path == "":
 		return
-	case !filepath.IsAbs(path) || !pool.ConsistsOf(path, "/._-"):
+	case !filepath.IsAbs(path) || !text.ConsistsOf(path, "/._-"):
 		v.Fault(at, "%s must be an absolute path of letters, digits, '.', '_', '-' and '/'", config.LastKey(at))
 	case len(path) > maxSocketLen:
 		v.Fault(at, "%s is %d bytes long; HAProxy's limit for socket paths is %d", config.LastKey(at), len(path), maxSocketLen)

@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )
@@ -105,7 +106,7 @@ func TestFirstHostWaitsForItsSettings(t *testing.T) {
 func (r *faultRig) set(t *testing.T, name setting.Name, value string) {
 	t.Helper()
 	before := r.log.Lines("change applied")
-	r.registry.Set(setting.Dir, "frontends/"+string(name), value)
+	r.registry.Set(dirs.Settings, "frontends/"+string(name), value)
 	lbtest.Eventually(t, waitLimit, fmt.Sprint(name, " is ", value), func() bool { return len(r.log.Lines("change applied")) > len(before) })
 }
 
@@ -163,7 +164,7 @@ func TestNewCheckThatAllHostsFail(t *testing.T) {
 			lbtest.Eventually(t, waitLimit, "the file has no stand-in", func() bool { // It is rewritten after the change is confirmed.
 				return !strings.Contains(readFile(t, r.config), standInSuffix)
 			})
-			r.registry.Set(setting.Dir, "frontends/fail-open", setting.False)
+			r.registry.Set(dirs.Settings, "frontends/fail-open", setting.False)
 			lbtest.Eventually(t, waitLimit, "the check is obeyed", func() bool {
 				_, trouble := lbtest.Get(t.Context(), r.port)
 				return trouble != ""

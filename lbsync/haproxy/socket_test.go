@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/pool"
 )
 
 // fakeSocket listens and hands each connection to talk, after one command has been read.

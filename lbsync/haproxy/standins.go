@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 )
 
 // A new worker checks its servers immediately, and one failure takes a server out, before lbsync can fail open. So where all may fail,

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 // report returns the only report.

@@ -7,10 +7,10 @@ import (
 	"reflect"
 	"slices"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxyconf"
-	"rollcall/lbsync/pool"
 )
 
 // A survey is what the operator's files and the template say about the backends of services, apart from lbsync.yaml.

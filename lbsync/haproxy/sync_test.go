@@ -18,11 +18,11 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 )
 

@@ -12,7 +12,7 @@ import (
 	"text/template"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 //go:embed haproxy.cfg.tmpl

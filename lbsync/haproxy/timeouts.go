@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 )
 

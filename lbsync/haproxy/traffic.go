@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // View is the data for a template. Its texts need no quotes: they are addresses, numbers, or words of a few safe

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/registry/client"
 )
 
@@ -86,7 +86,7 @@ func (f *Follower) report(ctx context.Context, c *client.Client, name, prefix st
 	if err != nil {
 		return
 	}
-	key := reports.Dir(config.DefaultReport, prefix) + "/" + name + ".0a1b2c3d"
+	key := reports.Dir(dirs.Reports, prefix) + "/" + name + ".0a1b2c3d"
 	if _, err := c.Set(ctx, key, string(value), client.SetOptions{TTL: time.Minute}); err == nil {
 		f.hosts.Store(&r.Hosts)
 	}

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // Registry is a follow.Source in memory. Its zero value is empty and ready for use.
@@ -121,7 +121,7 @@ func (r *Registry) wakeLocked() {
 func (r *Registry) List(_ context.Context, prefix string) (follow.Listing, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if prefix != drain.Dir {
+	if prefix != dirs.Drains {
 		r.lists++
 	}
 	if err := r.failures[prefix]; err != nil {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/reports"
 )
 
 // HostReport returns a host of a balancer's report from the text KEY ADDRESS STATE SESSIONS VALUE. The report has the hash of the

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // maxFileLen is the largest file that is accepted, in bytes. Even the largest pools need far less. A line may be as long as the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func TestText(t *testing.T) {

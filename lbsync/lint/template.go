@@ -18,8 +18,8 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/stall"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // A Balancer makes files from pools and checks them.

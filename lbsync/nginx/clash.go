@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/paths"
-	"rollcall/lbsync/pool"
 )
 
 var upstreamForm = regexp.MustCompile(`(?m)^[ \t]*upstream\s+["']?([^\s"'{]+)`)

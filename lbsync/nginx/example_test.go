@@ -3,9 +3,9 @@ package nginx_test
 import (
 	"fmt"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/nginx"
-	"rollcall/lbsync/pool"
 )
 
 // A target is what a syncer keeps in step with the registry: one file for one nginx.

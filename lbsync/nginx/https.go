@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strconv"
 
-	"rollcall/lbsync/internal/nginxhttps"
+	"rollcall/lbsync/internal/nginxcerts"
 	"rollcall/lbsync/internal/procs"
 )
 
 // newOutlet gives the outlet only what never changes in the driver, because another goroutine uses it.
-func (d *Driver) newOutlet() *nginxhttps.Outlet {
-	nginx := nginxhttps.Nginx{Main: d.main, Subdir: "nginx", Process: d.processFinder()}
+func (d *Driver) newOutlet() *nginxcerts.Outlet {
+	nginx := nginxcerts.Nginx{Main: d.main, Subdir: "nginx", Process: d.processFinder()}
 	if d.main != defaultMain { // The machine may have another nginx.
 		nginx.Subdir = fmt.Sprintf("nginx-%08x", crc32.ChecksumIEEE([]byte(d.main)))
 	}
@@ -23,7 +23,7 @@ func (d *Driver) newOutlet() *nginxhttps.Outlet {
 	if d.conf.Check.Program("nginx") >= 0 {
 		nginx.Test = d.checkWrapped
 	}
-	return nginxhttps.New(nginx)
+	return nginxcerts.New(nginx)
 }
 
 // processFinder returns a function that identifies the newest worker, or else the generation of an nginx whose processes are hidden.

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // put renders pools into the rig's file, without a syncer, and returns the file.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
 )

@@ -33,11 +33,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/nginxcerts"
 	"rollcall/lbsync/internal/nginxconf"
-	"rollcall/lbsync/internal/nginxhttps"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -78,7 +78,7 @@ type Driver struct {
 	routes   route.Table // for the next rendering
 	reviewed review
 	keyLimit int // an index of keyLimits
-	outlet   *nginxhttps.Outlet
+	outlet   *nginxcerts.Outlet
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"

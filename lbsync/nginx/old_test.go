@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/internal/procs"
 )
 

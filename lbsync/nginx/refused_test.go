@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // randomTemplate is one of an operator who has not thought of backups. nginx refuses them with random, as with ip_hash.

@@ -10,7 +10,7 @@ import (
 	"text/template"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 //go:embed upstreams.conf.tmpl

@@ -7,18 +7,18 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 )
 
 // rereadInterval is how often the files of an nginx are read whose reloads lbsync cannot see.
 const rereadInterval = 2 * time.Second
 
-// A resolver is the [overlay.Resolver] of a driver. An upstream can follow only the balancing method and failing open. The other settings
+// A resolver is the [settings.Resolver] of a driver. An upstream can follow only the balancing method and failing open. The other settings
 // are in the operator's locations, which the resolver compares with the registry.
 type resolver struct {
 	driver   *Driver
@@ -36,7 +36,7 @@ type resolver struct {
 	templated map[string]upstreamBlock // by service; nil for the built-in template
 }
 
-// Revision implements [overlay.Resolver].
+// Revision implements [settings.Resolver].
 func (r *resolver) Revision() uint64 {
 	d := r.driver
 	if d.workers.latest == nil && time.Since(r.readAt) >= rereadInterval {
@@ -79,15 +79,15 @@ func (r *resolver) setRoutes(table route.Table) {
 	r.revision++
 }
 
-// Resolve implements [overlay.Resolver].
+// Resolve implements [settings.Resolver].
 func (r *resolver) Resolve(service string, own config.Service, wanted setting.Values) setting.States {
 	if r.passes == nil {
 		r.Revision()
 	}
-	states := overlay.Resolve(service, own, wanted)
+	states := settings.Resolve(service, own, wanted)
 	block := r.upstreamOf(service, own)
 	states[setting.Balance] = r.balance(service, own, block, states[setting.Balance], wanted[setting.Balance])
-	states[setting.OutlierDetection] = overlay.WithoutEffect(states[setting.OutlierDetection], wanted[setting.OutlierDetection],
+	states[setting.OutlierDetection] = settings.WithoutEffect(states[setting.OutlierDetection], wanted[setting.OutlierDetection],
 		"nginx has no counters for it; to turn it on only for HAProxy, use outlier_detection in lbsync.yaml there")
 	at := r.locationsOf(service, block.name, wanted)
 	states[setting.ResponseTimeout] = at.timeout(setting.ResponseTimeout)
@@ -123,7 +123,7 @@ func (r *resolver) balance(service string, own config.Service, block upstreamBlo
 			"and reload lbsync", r.driver.conf.Template)
 		return setting.State{Value: balanceOf(block.method), Source: setting.FromBalancer}.Against(wanted, help)
 	case extra != "":
-		help := overlay.RemoveHelp(service, own, "the line "+directive(extra)+" of extra.nginx")
+		help := settings.RemoveHelp(service, own, "the line "+directive(extra)+" of extra.nginx")
 		if own.Verbatim && methodLines[wanted] != "" {
 			help = methodHelp(service, own, wanted)
 		}
@@ -137,7 +137,7 @@ func (r *resolver) balance(service string, own config.Service, block upstreamBlo
 
 func methodHelp(service string, own config.Service, balance string) string {
 	return fmt.Sprintf("write %q as the only method at the top of %s.extra.nginx in lbsync.yaml, and reload lbsync",
-		methodLines[balance], overlay.Section(service, own))
+		methodLines[balance], settings.Section(service, own))
 }
 
 // methodAmong returns the line that says how a server is chosen, if there is one.
@@ -168,7 +168,7 @@ func balanceOf(method string) string {
 func stickiness(service string, own config.Service, balance setting.State, wanted string) setting.State {
 	switch {
 	case hasDirective(own.ExtraLines(extraKey), "sticky"):
-		help := overlay.RemoveHelp(service, own, "the line sticky of extra.nginx")
+		help := settings.RemoveHelp(service, own, "the line sticky of extra.nginx")
 		return setting.State{Value: setting.Cookie, Source: setting.FromYAML}.Against(wanted, help)
 	case wanted != setting.Cookie:
 		return setting.State{Value: setting.None, Source: setting.FromDefault}
@@ -187,7 +187,7 @@ func healthCheck(service string, own config.Service, wanted string) setting.Stat
 	case wanted == "" || wanted == setting.None:
 		return none
 	case own.MaxFails != nil && *own.MaxFails == 0:
-		return none.Against(wanted, lack+", and its passive ones are off; "+overlay.RemoveHelp(service, own, "max_fails"))
+		return none.Against(wanted, lack+", and its passive ones are off; "+settings.RemoveHelp(service, own, "max_fails"))
 	case own.FailTimeout != nil:
 		return setting.State{Value: "passive", Source: setting.FromYAML, Help: lack + ", and avoids only hosts whose requests fail"}
 	}
@@ -196,7 +196,7 @@ func healthCheck(service string, own config.Service, wanted string) setting.Stat
 		usual = seconds(nginxconf.DefaultFailTimeout)
 	}
 	return none.Against(wanted, fmt.Sprintf(`%s; to rely on its passive ones and the hosts' own --check, add "fail_timeout: %s" to %s `+
-		"in lbsync.yaml, and reload lbsync", lack, usual, overlay.Section(service, own)))
+		"in lbsync.yaml, and reload lbsync", lack, usual, settings.Section(service, own)))
 }
 
 // locationsOf finds those that lead to a service.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 )

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
 )

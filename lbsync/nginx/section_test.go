@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // balanced gives the rig's service options.

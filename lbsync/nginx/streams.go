@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 )
 
 // An old worker has the previous routes. A long response that it is sending need not hold up a wait for the new ones.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 const (

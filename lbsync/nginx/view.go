@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 )
 
 // View is the data for a template. Its texts need no quotes: they are addresses, numbers, or words of a few safe

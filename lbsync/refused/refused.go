@@ -13,11 +13,11 @@ import (
 
 	"rollcall/internal/base/stall"
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lint"
-	"rollcall/lbsync/pool"
 )
 
 // searchTimeout bounds a search, during which running balancers get no changes.

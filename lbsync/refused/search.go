@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 const (

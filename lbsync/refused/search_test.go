@@ -9,9 +9,9 @@ import (
 	"slices"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/pool"
 )
 
 const (

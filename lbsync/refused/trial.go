@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/pool"
 )
 
 // An entry that the balancer refuses is tried again by itself, beside the others: the reason may have been another one, and may have gone.

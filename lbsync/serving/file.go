@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 )
 
 // A balancer that takes changes by commands is ahead of its file for a moment. Whoever has it load the file then, or starts it

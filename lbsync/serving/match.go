@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 // match finds the services' hosts among a balancer's servers. These are servers in any backend with an address

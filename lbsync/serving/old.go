@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 )
 
 // OldTraffic is what the old workers of a balancer that does not report its servers have to do with hosts.

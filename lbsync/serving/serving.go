@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 )
 
 // A Server is one server of a running balancer, as the balancer reports it.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxycerts"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 	"rollcall/registry/client"
 )
 

@@ -15,11 +15,11 @@ import (
 	"syscall"
 
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -79,7 +79,7 @@ const (
 	// usualStateDir is the one that the systemd unit of lbsync creates.
 	usualStateDir = "/var/lib/rollcall/lbsync"
 	// servicesDir has a directory for each service.
-	servicesDir = config.ServicesDir
+	servicesDir = dirs.Services
 	// frontendHeader begins the frontend file.
 	frontendHeader = haproxycerts.FrontendHeader
 )
@@ -180,7 +180,7 @@ func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid bind address %q: use [IP]:PORT, such as :80 or 10.0.0.1:80", s.Bind)
 	}
-	if !config.IsServiceName(s.Service) {
+	if !pool.IsServiceName(s.Service) {
 		return nil, fmt.Errorf("invalid service name %q: use up to 63 of a-z, 0-9, _ and -, starting with a letter", s.Service)
 	}
 	s.routesMap, s.ipv6Bind = s.findRoutesMap(ctx), findIPv6Bind(ctx, bind)
@@ -218,7 +218,8 @@ func (s *freshSite) findRoutesMap(ctx context.Context) string {
 	switch {
 	case s.frontend.text != "":
 		return routesMapOf(s.frontend)
-	case s.config.text != "" && !strings.Contains(s.config.text, path), !pool.ConsistsOf(path, "/._-"), !haproxy.SupportsRoutes(ctx, s.program):
+	case s.config.text != "" && !strings.Contains(s.config.text, path), !text.ConsistsOf(path, "/._-"),
+		!haproxy.SupportsRoutes(ctx, s.program):
 		return ""
 	}
 	return path

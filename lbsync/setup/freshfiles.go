@@ -7,12 +7,12 @@ import (
 	"strings"
 	"text/template"
 
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxycerts"
-	"rollcall/lbsync/pool"
 )
 
 //go:embed fresh.tmpl

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // The last part of a key names a machine: "registry drain web1" takes out every entry that ends in web1. So a host keeps the name of

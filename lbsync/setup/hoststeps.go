@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // newHosts returns those that the operator has to register. A second entry without a TTL would outlive a host's own.

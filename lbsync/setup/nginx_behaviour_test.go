@@ -15,9 +15,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"
 )

@@ -19,16 +19,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -129,7 +129,7 @@ func (s *routedSite) awaitConfirmation(t *testing.T, name route.Name) {
 	nodetest.Set(t, s.registry, name.QuestionKey("id"), "")
 	defer nodetest.Remove(t, s.registry, name.QuestionKey("id"))
 	lbtest.Eventually(t, waitLimit, "the route is confirmed", func() bool {
-		resp, err := s.registry.Get(t.Context(), route.ReportDir(config.DefaultReport), client.GetOptions{})
+		resp, err := s.registry.Get(t.Context(), route.ReportDir(dirs.Reports), client.GetOptions{})
 		return err == nil && slices.ContainsFunc(resp.Node.Nodes, func(n *client.Node) bool {
 			report, _ := route.ParseReport(n.Value) // An invalid one has no answer.
 			return report.Answers["id"].Name == name && report.Answers["id"].Reason == ""

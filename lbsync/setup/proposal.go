@@ -14,11 +14,11 @@ import (
 	"text/template"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/haproxy"
-	"rollcall/lbsync/pool"
 )
 
 // What HAProxy and nginx have in common when they get routes.
@@ -75,7 +75,7 @@ func (p *proposal) addRouting(file *poolsFile) {
 	}
 	p.Routing, file.HasRoutes = newRouting(prefixes), true
 	p.note("whoever may write to %s in the registry can publish every service under every name, also those of your site. "+
-		"Narrow that under \"routes\" in lbsync.yaml", route.Dir)
+		"Narrow that under \"routes\" in lbsync.yaml", dirs.Routes)
 	for _, s := range file.Services {
 		if s.isHTTP() && s.Name != s.Old {
 			p.note("in a route, the name of %s is %s", s.Old, s.Name)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/fleet/route/haproxyrules"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/setup"

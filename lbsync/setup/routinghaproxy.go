@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxyconf"

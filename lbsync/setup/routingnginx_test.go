@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/nginx"
 )

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 )
 
 // A runningServer is what the running HAProxy says about a server of the operator's. It is zero if HAProxy was not asked.

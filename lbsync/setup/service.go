@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // A service is what is proposed for one backend of the operator's. The template of lbsync.yaml reads the exported fields.

@@ -72,8 +72,7 @@ func Of(c config.Timing) Delays {
 // Retry returns the pause after a number of failures in a row, at least 1. A random part of a tenth keeps many lbsyncs
 // from asking at the same moment.
 func (t Delays) Retry(failures int) time.Duration {
-	pause := min(t.RetryMin<<min(failures-1, 16), t.RetryMax)
-	return pause - rand.N(pause/10+1)
+	return sleep.Backoff(failures, t.RetryMin, t.RetryMax)
 }
 
 // maxRegistryRetry is the longest pause between two requests while the registry is away. Changes wait for that long after its return.

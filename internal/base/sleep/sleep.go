@@ -3,8 +3,16 @@ package sleep
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 )
+
+// Backoff returns the pause after a number of failures in a row, at least 1. It doubles from first to limit. A random tenth keeps many
+// processes from asking at the same moment.
+func Backoff(failures int, first, limit time.Duration) time.Duration {
+	pause := min(first<<min(failures-1, 16), limit)
+	return pause - rand.N(pause/10+1)
+}
 
 // For waits for d. It reports false if ctx ends first.
 func For(ctx context.Context, d time.Duration) bool {

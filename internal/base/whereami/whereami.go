@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/base/text"
 )
 
 // Paths below the root directory.
@@ -35,7 +35,7 @@ func ID(root fs.FS, hostname string) string {
 		return id
 	}
 	id := read(root, cloudInit)
-	if isPlaceholder := id == "nocloud" || strings.HasPrefix(id, "iid-"); isPlaceholder || !pool.IsWord(id) {
+	if isPlaceholder := id == "nocloud" || strings.HasPrefix(id, "iid-"); isPlaceholder || !text.IsWord(id) {
 		return ""
 	}
 	return id

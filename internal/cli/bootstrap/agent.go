@@ -13,10 +13,10 @@ import (
 
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/drain"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/drain"
 )
 
 // ErrNotUp means that a host has joined, and that one of its entries was not up in time.

@@ -12,12 +12,12 @@ import (
 	"syscall"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy/launch"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/setup"
 	"rollcall/registry/client"
 )
@@ -202,7 +202,7 @@ func (b *balancerRole) awaitRoutes(ctx context.Context, c *client.Client) error 
 
 // checkLoaded returns an error while this machine's route report is missing, or says that it is loading.
 func (b *balancerRole) checkLoaded(ctx context.Context, c *client.Client) error {
-	routes, err := snapshot.Source{Client: c, Reports: config.DefaultReport}.ReadNamedRoutes(ctx)
+	routes, err := snapshot.Source{Client: c, Reports: dirs.Reports}.ReadNamedRoutes(ctx)
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (b *balancerRole) checkLoaded(ctx context.Context, c *client.Client) error 
 
 // checkReports returns an error until this machine's lbsync reports to the registry.
 func (b *balancerRole) checkReports(ctx context.Context, c *client.Client) error {
-	all, err := snapshot.Source{Client: c, Reports: config.DefaultReport}.Balancers(ctx)
+	all, err := snapshot.Source{Client: c, Reports: dirs.Reports}.Balancers(ctx)
 	if err == nil && !slices.ContainsFunc(all, func(e snapshot.Balancer) bool { return e.Name == b.Name && !e.Silent }) {
 		err = errors.New("lbsync does not report to the registry")
 	}

@@ -21,8 +21,8 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 

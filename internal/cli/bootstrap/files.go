@@ -17,8 +17,8 @@ import (
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 // A file is one to write.

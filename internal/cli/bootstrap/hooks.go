@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 // hooksRole joins a pod of "registry hooks". It needs only its certificate and the client settings, and Kubernetes starts it.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 func TestExplainUnknownRole(t *testing.T) {

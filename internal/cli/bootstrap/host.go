@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"rollcall/internal/base/httpprobe"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 func newHostRole(t *testing.T, o JoinOptions) *hostRole {

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
 	"rollcall/registry/client"
 )
 
@@ -22,7 +22,7 @@ var errInstalling = errors.New("the certificates are not installed yet")
 func (b *balancerRole) awaitHTTPS(ctx context.Context, c *client.Client) error {
 	waitCtx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	source := snapshot.Source{Client: c, Reports: config.DefaultReport}
+	source := snapshot.Source{Client: c, Reports: dirs.Reports}
 	first, err := source.ReadHTTPS(waitCtx, nil)
 	if err != nil || !first.IsUsed() {
 		return ctx.Err()

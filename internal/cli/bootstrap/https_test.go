@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
 )
 
 func TestDescribeHTTPS(t *testing.T) {

@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 //go:embed access.yaml
@@ -40,8 +41,8 @@ const (
 // Init sets up the first node, and returns invitations for nodes, hosts and load balancers. On a node it only makes new invitations.
 // With NoStart it returns none.
 func Init(ctx context.Context, o InitOptions) ([]Invitation, error) {
-	tokens := []enroll.Token{{Role: pki.Node}, {Role: pki.Host, Services: o.Services}, {Role: pki.Balancer, Services: o.Services}}
-	if err := tokens[1].Validate(); err != nil {
+	tokens := []inventory.Token{{Role: pki.Node}, {Role: pki.Host, Services: o.Services}, {Role: pki.Balancer, Services: o.Services}}
+	if err := enroll.CheckToken(tokens[1]); err != nil {
 		return nil, err
 	}
 	if o.CertLifetime < enroll.MinLifetime {
@@ -72,7 +73,7 @@ func Init(ctx context.Context, o InitOptions) ([]Invitation, error) {
 		if t.Role == pki.Node {
 			ttl = nodeTokenTTL
 		}
-		t.Reusable, t.Description = true, enroll.InitDescription
+		t.Reusable, t.Description = true, inventory.InitDescription
 		invitation, err := Invite(ctx, c, t, ttl)
 		if err != nil {
 			return nil, err

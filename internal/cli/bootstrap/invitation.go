@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"rollcall/internal/base/nodeurl"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 
 // An Invitation is a new token with its secret.
 type Invitation struct {
-	enroll.Token
+	inventory.Token
 	Secret string `json:"token"`
 	// Command is what a machine runs to join, or what installs a pod sync. It is empty for an API token.
 	Command string `json:"command,omitempty"`
@@ -36,7 +37,7 @@ func (i Invitation) Advised() string {
 }
 
 // Invite creates a token. An API token, or the command of a join token, names the nodes or the address that they share.
-func Invite(ctx context.Context, c *client.Client, t enroll.Token, ttl time.Duration) (Invitation, error) {
+func Invite(ctx context.Context, c *client.Client, t inventory.Token, ttl time.Duration) (Invitation, error) {
 	cluster, err := c.Members(ctx)
 	if err != nil {
 		return Invitation{}, err

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 // JoinOptions configure [Join].

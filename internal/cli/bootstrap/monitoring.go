@@ -3,8 +3,8 @@ package bootstrap
 import (
 	"strings"
 
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/monitoring"
-	"rollcall/internal/security/pki"
 )
 
 // monitoringFiles returns the file that opens the ports of a new host or load balancer. It has both, because the machine may take the

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 // While the kernel loads a program, /proc does not show its command line. Here it never does, because the shell replaces itself.

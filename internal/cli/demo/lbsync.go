@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/haproxy"

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/pool"
 )
 
 // An Explanation is what is known of one host of one service.

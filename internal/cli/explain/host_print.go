@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 )
 
 // words says what a balancer does with a host.
@@ -74,7 +74,7 @@ func printExplanation(w io.Writer, now time.Time, e Explanation) {
 	if e.Addr.IsValid() {
 		name = e.Addr.String()
 	}
-	fmt.Fprintf(w, "%s in %s: %s\n", text.Printable(name), e.Service, cmp.Or(hoststate.WordOf(e.Verdict), "unknown"))
+	fmt.Fprintf(w, "%s in %s: %s\n", text.Printable(name), e.Service, cmp.Or(wordOf(e.Verdict), "unknown"))
 	row := func(label, content string) { fmt.Fprintf(w, "  %s\t%s\n", label, text.Printable(content)) }
 	row("key", dash(e.Key))
 	row("why", dash(e.Reason))

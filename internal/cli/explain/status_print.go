@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
 	"rollcall/lbsync"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
@@ -55,7 +55,7 @@ func printTable(out *strings.Builder, rows [][]string, more int) {
 func serviceRows(status lbsync.Status) [][]string {
 	header := []string{"SERVICE", "PREFIX"}
 	for _, v := range shownVerdicts {
-		header = append(header, strings.ToUpper(hoststate.WordOf(v)))
+		header = append(header, strings.ToUpper(wordOf(v)))
 	}
 	rows := [][]string{append(header, "REGISTRY", "NOTE")}
 	for _, s := range status.Services {
@@ -142,7 +142,7 @@ func printLatest(out *strings.Builder, status lbsync.Status) {
 	rows := [][]string{{"HOST", "ADDRESS", "SERVICE", "IS", "FOR", "WHY"}}
 	for _, h := range hosts[:min(len(hosts), shownHosts)] {
 		addr, _ := h.Addr.MarshalText() // An invalid one is empty.
-		rows = append(rows, []string{h.Key, string(addr), h.service, hoststate.WordOf(h.Verdict), age(status.Time, h.Since), dash(h.Reason)})
+		rows = append(rows, []string{h.Key, string(addr), h.service, wordOf(h.Verdict), age(status.Time, h.Since), dash(h.Reason)})
 	}
 	printTable(out, rows, len(hosts)-shownHosts)
 }
@@ -183,4 +183,18 @@ func syncWords(status lbsync.Status, t lbsync.TargetStatus) string {
 		words += string(t.Step) + ": "
 	}
 	return words + firstLine(t.Error)
+}
+
+// wordOf returns the state for people where only lbsync's decision is known. Two words are its own: damped and fallback.
+func wordOf(v guard.Verdict) string {
+	switch v {
+	case guard.VerdictIn:
+		return hoststate.WordUp
+	case guard.VerdictDraining:
+		return hoststate.WordDrain
+	case guard.VerdictOut:
+		return hoststate.WordGone
+	default:
+		return string(v)
+	}
 }

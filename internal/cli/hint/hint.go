@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/pool"
 )
 
 // A Hint has a command, a note, or both.
@@ -47,7 +47,7 @@ func match(pattern string, words []string) (map[string]string, bool) {
 		switch {
 		case i == len(words):
 			return values, strings.HasPrefix(part, "[")
-		case name == "SERVICE" && !config.IsServiceName(words[i]):
+		case name == "SERVICE" && !pool.IsServiceName(words[i]):
 			return nil, false
 		case name != "":
 			values[name] = words[i]

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/hoststate"
 	"rollcall/registry/client"
 )
 

@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 )
 
 // A PoolTable prints the hosts of a service as a table, and later those that have changed.

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 // These limits keep the status within the 24 lines of a terminal.

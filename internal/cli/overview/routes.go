@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/route"
+	"rollcall/internal/ops/routes"
 )
 
 // routeRows returns a row for each side of a route, and one if it has none.
@@ -103,7 +103,7 @@ func foldProblems(problems []status.RouteFault) string {
 func PrintRouteWarnings(w io.Writer, v *snapshot.Routes) {
 	warn := func(line string) { fmt.Fprintln(w, "Warning:  "+text.Printable(line)) }
 	if len(v.Entries) > 0 && len(v.Reports)+len(v.Silent) == 0 {
-		warn("no load balancer takes routes; see " + routing.DocTurnOn)
+		warn("no load balancer takes routes; see " + routes.DocTurnOn)
 	}
 	for _, m := range v.Silent {
 		warn(wait.Silent(m).String())

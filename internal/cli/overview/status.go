@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/enroll"
 	"rollcall/registry/client"
 )

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/setting"
 )
 
 // reported is what a registry has below the directories of the reports.

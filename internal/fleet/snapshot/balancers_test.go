@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/reports"
 )
 
 // Reports arrive before their member does, and outlast one that was forgotten.

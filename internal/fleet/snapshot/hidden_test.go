@@ -5,10 +5,11 @@ import (
 	"slices"
 	"testing"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/setting"
 )
 
 func fileOf(key, value string) File { return File{Key: key, Entry: hoststate.Entry{Value: value}} }
@@ -28,7 +29,7 @@ func TestHiddenSettings(t *testing.T) {
 	entries := []File{fileOf(setting.Key("db", setting.Sticky), "none")}
 	const onlyWeb = "0 [{[web] map[]}]"
 	for hidden, want := range map[string]string{
-		"/other": "1 [{[db web] map[]}]", "/creds": onlyWeb, "/services/db": onlyWeb, entries[0].Key: onlyWeb, setting.Dir: "0 []",
+		"/other": "1 [{[db web] map[]}]", "/creds": onlyWeb, "/services/db": onlyWeb, entries[0].Key: onlyWeb, dirs.Settings: "0 []",
 	} {
 		var d decodedSettings
 		v := d.update(entries, r, []string{hidden})

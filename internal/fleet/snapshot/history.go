@@ -6,10 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -18,7 +19,7 @@ import (
 func DismissalKey(root, prefix string) string { return reports.Dir(DismissalDir(root), prefix) }
 
 // DismissalDir is the directory of each [DismissalKey].
-func DismissalDir(root string) string { return reports.AbsenceDir(root) + "/:hosts" }
+func DismissalDir(root string) string { return root + dirs.Dismissals }
 
 // addHistory adds the missing hosts, the times of recent changes and conflicting registrations. A host is missing if it expired without
 // notice in the last day, after the time in its service's [DismissalKey].

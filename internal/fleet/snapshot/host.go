@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
 )
 
 // A Host is what a registry has about one.

@@ -4,9 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 )
 
 // HTTPS is what a registry has about certificates for visitors.
@@ -26,7 +27,7 @@ func (v *HTTPS) KeepsNewer(r https.Report, key string) bool {
 	})
 }
 
-// NewHTTPS takes the files of [https.Dir], of [https.ReportDir], and of [reports.MemberDir]. A previous value saves work, and may be nil.
+// NewHTTPS takes the files of [dirs.HTTPS], of [https.ReportDir], and of [reports.MemberDir]. A previous value saves work, and may be nil.
 func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
 	values := map[string]string{}
 	for _, f := range keys {
@@ -95,7 +96,7 @@ func (s Source) ReadHTTPS(ctx context.Context, previous *HTTPS) (*HTTPS, error) 
 	if err := s.readOthers(ctx, r, https.ReportDir, reports.MemberDir); err != nil {
 		return nil, err
 	}
-	keys, err := s.List(ctx, https.Dir)
+	keys, err := s.List(ctx, dirs.HTTPS)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func (s Source) addHTTPS(ctx context.Context, snap *Snapshot, r *reported) error
 	if !s.WithHTTPS {
 		return nil
 	}
-	l, err := s.treeIfAllowed(ctx, https.Dir)
+	l, err := s.treeIfAllowed(ctx, dirs.HTTPS)
 	hidden := l.denied
 	decoded := new(decodedHTTPS)
 	if s.Store != nil {
@@ -124,7 +125,7 @@ func (s Source) addHTTPS(ctx context.Context, snap *Snapshot, r *reported) error
 
 // hidesSites reports whether a verdict would be wrong without a directory: a hidden certificate would seem to be missing.
 func hidesSites(dir string) bool {
-	return dir != https.AccountKey && (IsAtOrBelow(dir, https.Dir) || IsAtOrBelow(https.Dir, dir))
+	return dir != https.AccountKey && (IsAtOrBelow(dir, dirs.HTTPS) || IsAtOrBelow(dirs.HTTPS, dir))
 }
 
 // decodedHTTPS has certificates and reports with what they were made of.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 )
 
 // One load balancer has released web/vm4, and another holds some host under a mistyped prefix.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 )
 
 // Kept returns the latest changes that load balancers keep although their nodes lack them, by key. The registry may have later ones by now.
@@ -26,7 +26,7 @@ func (s Source) Kept(ctx context.Context) (map[string]reports.Change, error) {
 	return kept, err
 }
 
-// withKeptMarks returns the files of [drain.Dir] with the changes that all of some load balancers keep. Those decide who gets requests.
+// withKeptMarks returns the files of [dirs.Drains] with the changes that all of some load balancers keep. Those decide who gets requests.
 func withKeptMarks(files []File, balancers []hoststate.Balancer) []File {
 	if len(balancers) == 0 || len(balancers[0].Newer) == 0 {
 		return files
@@ -38,7 +38,7 @@ func withKeptMarks(files []File, balancers []hoststate.Balancer) []File {
 	all := slices.Collect(maps.Values(kept))
 	for _, c := range balancers[0].Newer {
 		isLacking := func(changes []reports.Change) bool { return !slices.ContainsFunc(changes, c.SaysSame) }
-		if !strings.HasPrefix(c.Key, drain.Dir+"/") || slices.ContainsFunc(all, isLacking) {
+		if !strings.HasPrefix(c.Key, dirs.Drains+"/") || slices.ContainsFunc(all, isLacking) {
 			continue
 		}
 		files = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Key == c.Key })

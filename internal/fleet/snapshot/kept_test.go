@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 )
 
 func TestOnlyMarksThatAllKeepReplaceTheRegistrys(t *testing.T) {

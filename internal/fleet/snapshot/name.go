@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
 )
 
 // A Name is what a user typed for a host.
@@ -24,7 +24,7 @@ func (n Name) Key() (key string, isKey bool) {
 // joinedKey returns where a joined host with the name SERVICE/NAME registers, and whether the name has this form.
 func (n Name) joinedKey() (key string, ok bool) {
 	service, name, _ := strings.Cut(string(n), "/")
-	return path.Join(config.ServicesDir, service, name), service != "" && name != "" && !strings.Contains(name, "/")
+	return path.Join(dirs.Services, service, name), service != "" && name != "" && !strings.Contains(name, "/")
 }
 
 // Address parses 10.0.1.1, 10.0.1.1:8080, fd00::1, [fd00::1] and [fd00::1]:8080. The port 0 stands for any.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
 )
 
 // An OffBalancer has shut down in good order, and has not returned.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
 )
 
 // FindServices returns those that a name stands for: a directory with the services below it, a name in lbsync.yaml, or a directory in
@@ -55,10 +55,10 @@ func joinedDir(name string) string {
 	if name == "" || strings.Contains(name, "/") {
 		return ""
 	}
-	return config.ServicesDir + "/" + name
+	return dirs.Services + "/" + name
 }
 
-func isJoined(prefix string) bool { return path.Dir(prefix) == config.ServicesDir }
+func isJoined(prefix string) bool { return path.Dir(prefix) == dirs.Services }
 
 // ReadPool returns the hosts below a directory, with names that are relative to it. The deepest service speaks for each. The directory is
 // named as for [Snapshot.FindServices].

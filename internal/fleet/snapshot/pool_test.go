@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
 )
 
 // ErrNoHost means that a name matches no host.
@@ -71,7 +71,7 @@ func (s Source) isKnown(ctx context.Context, key, sign string) (bool, error) {
 // CheckNotMachine returns an error for /services/SERVICE/MACHINE if the machine has only containers in that service. No load balancer has
 // that key, so it would count as safe to stop. A failure of the registry comes again with the caller's next request.
 func (s Source) CheckNotMachine(ctx context.Context, key string) error {
-	if path.Dir(path.Dir(key)) != config.ServicesDir {
+	if path.Dir(path.Dir(key)) != dirs.Services {
 		return nil
 	}
 	if l, err := s.read(ctx, key, false); l.exists || err != nil {

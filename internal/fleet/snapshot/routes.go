@@ -7,8 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/registry/client"
 )
 
@@ -24,11 +25,11 @@ type Routes struct {
 	IsPartial bool
 }
 
-// NewRoutes takes the files of [route.Dir], of [route.ReportDir], and of [reports.MemberDir].
+// NewRoutes takes the files of [dirs.Routes], of [route.ReportDir], and of [reports.MemberDir].
 func NewRoutes(routes, routeReports, members []File) *Routes {
 	v := &Routes{}
 	for _, f := range routes {
-		key := strings.TrimPrefix(f.Key, route.Dir+"/")
+		key := strings.TrimPrefix(f.Key, dirs.Routes+"/")
 		switch _, question, isMark := route.ParseMark(key); {
 		case !isMark:
 			v.Entries = append(v.Entries, route.ParseEntry(key, f.Value))
@@ -62,7 +63,7 @@ func NewRoutes(routes, routeReports, members []File) *Routes {
 
 // ReadRoutes returns all of them.
 func (s Source) ReadRoutes(ctx context.Context) (*Routes, error) {
-	l, err := s.read(ctx, route.Dir, true)
+	l, err := s.read(ctx, dirs.Routes, true)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +106,7 @@ func (s Source) withRouteReports(ctx context.Context, routes []File) (*Routes, e
 }
 
 func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) error {
-	l, err := s.treeIfAllowed(ctx, route.Dir)
+	l, err := s.treeIfAllowed(ctx, dirs.Routes)
 	if snap.Denied = append(snap.Denied, l.denied...); s.Store != nil {
 		snap.Routes = s.Store.routesOf(l.files, r)
 	} else {
@@ -117,7 +118,7 @@ func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) erro
 
 // routesOf leaves out what the reports say about secret routes, and about the health of secret services.
 func (s *Store) routesOf(routes []File, r *reported) *Routes {
-	if s.hides(route.Dir) {
+	if s.hides(dirs.Routes) {
 		return &Routes{}
 	}
 	secret := r.servicesIn(s.secret)
@@ -126,7 +127,7 @@ func (s *Store) routesOf(routes []File, r *reported) *Routes {
 		return s.routes
 	}
 	v := NewRoutes(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
-	v.IsPartial = slices.ContainsFunc(s.secret, func(dir string) bool { return IsAtOrBelow(dir, route.Dir) })
+	v.IsPartial = slices.ContainsFunc(s.secret, func(dir string) bool { return IsAtOrBelow(dir, dirs.Routes) })
 	for i := range v.Reports {
 		report := &v.Reports[i]
 		report.Unhealthy = slices.DeleteFunc(report.Unhealthy, func(name string) bool { return slices.Contains(secret, name) })

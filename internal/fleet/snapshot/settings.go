@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/setting"
 )
 
 // Settings are what a registry has about the settings of services.
@@ -19,11 +19,11 @@ type Settings struct {
 	Members, Silent, Older []reports.Member
 }
 
-// NewSettings takes the files of [setting.Dir], of [setting.ReportDir], and of [reports.MemberDir].
+// NewSettings takes the files of [dirs.Settings], of [setting.ReportDir], and of [reports.MemberDir].
 func NewSettings(settings, settingReports, members []File) *Settings {
 	v := &Settings{}
 	for _, f := range settings {
-		key := strings.TrimPrefix(f.Key, setting.Dir+"/")
+		key := strings.TrimPrefix(f.Key, dirs.Settings+"/")
 		if _, _, isQuestion := setting.ParseQuestion(key); !isQuestion {
 			v.Entries = append(v.Entries, setting.ParseEntry(key, f.Value))
 		}
@@ -79,7 +79,7 @@ func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings
 }
 
 func (s Source) addSettings(ctx context.Context, snap *Snapshot, r *reported) error {
-	l, err := s.treeIfAllowed(ctx, setting.Dir)
+	l, err := s.treeIfAllowed(ctx, dirs.Settings)
 	snap.Denied = append(snap.Denied, l.denied...)
 	if s.Store != nil {
 		snap.Settings = s.Store.settings.update(l.files, r, s.Store.secret)
@@ -108,7 +108,7 @@ func (d *decodedSettings) update(entries []File, r *reported, hidden []string) *
 		dir := setting.ServiceDir(service)
 		overlaps := func(other string) bool { return IsAtOrBelow(dir, other) || IsAtOrBelow(other, dir) }
 		_, isSecret := slices.BinarySearch(secret, service)
-		return isSecret || slices.ContainsFunc(hidden, overlaps) || isInAny(config.ServicesDir+"/"+service, hidden)
+		return isSecret || slices.ContainsFunc(hidden, overlaps) || isInAny(dirs.Services+"/"+service, hidden)
 	})
 	*d = decodedSettings{v, files, secret}
 	return v

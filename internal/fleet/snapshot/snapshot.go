@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
 	"rollcall/registry/client"
 )
 
@@ -212,13 +212,13 @@ func (s Source) addMarks(ctx context.Context, snap *Snapshot, all services, bala
 	if isShown {
 		read = s.treeIfAllowed
 	}
-	l, err := read(ctx, drain.Dir)
+	l, err := read(ctx, dirs.Drains)
 	snap.Marks, snap.Denied = make(hoststate.Marks, len(l.files)), append(snap.Denied, l.denied...)
 	for _, one := range all {
 		one.Marks = snap.Marks
 	}
 	for _, f := range withKeptMarks(l.files, balancers) {
-		key := strings.TrimPrefix(f.Key, drain.Dir)
+		key := strings.TrimPrefix(f.Key, dirs.Drains)
 		snap.Marks[key] = f.Value
 		all.above(key, func(one *Service, name string) { one.Drained = append(one.Drained, name) })
 	}

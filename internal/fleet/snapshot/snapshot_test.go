@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
 )
 
 func TestPrefixes(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
 	"rollcall/registry/client"
 )
 

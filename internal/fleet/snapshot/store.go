@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 
@@ -37,7 +37,7 @@ func NewStore(store *registry.Store, secret []registry.Key) *Store {
 
 // hides reports whether a key, or the key that a drain mark is about, is secret. A nil store hides nothing.
 func (s *Store) hides(key string) bool {
-	return s != nil && (isInAny(key, s.secret) || IsAtOrBelow(key, drain.Dir) && isInAny(key[len(drain.Dir):], s.secret))
+	return s != nil && (isInAny(key, s.secret) || IsAtOrBelow(key, dirs.Drains) && isInAny(key[len(dirs.Drains):], s.secret))
 }
 
 func (s *Store) read(key string, recursive bool) (l listing) {

@@ -3,7 +3,7 @@ package snapshot
 import (
 	"context"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 )
 
 // AddTraffic gives the load balancers of a snapshot what they have counted, as far as the caller may read it.

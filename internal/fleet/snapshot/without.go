@@ -3,11 +3,11 @@ package snapshot
 import (
 	"slices"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // WithoutReportsOf returns a copy that neither has nor misses the reports of some load balancers.

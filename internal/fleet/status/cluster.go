@@ -8,8 +8,8 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/registry/client"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strconv"
 
-	"rollcall/internal/fleet/setting"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/setting"
 )
 
 // A cohort is services that have the same settings in the registry and at each load balancer. It is judged once, however many they are.
@@ -78,8 +78,8 @@ func (s *Status) treatments(prefixes prefixesByFile) *groups[namedPrefix, *treat
 		if r.Stopped {
 			continue
 		}
-		isJoined := r.Kind != setting.KindFeed && slices.ContainsFunc(s.joined.Machines, func(m enroll.MachineState) bool {
-			return m.Role == pki.Balancer && m.Name == r.Name && m.State != enroll.Revoked
+		isJoined := r.Kind != setting.KindFeed && slices.ContainsFunc(s.joined.Machines, func(m inventory.MachineState) bool {
+			return m.Role == pki.Balancer && m.Name == r.Name && m.State != inventory.Revoked
 		})
 		prefixOf := prefixes[balancerFile{r.Name, r.Config}]
 		for _, g := range r.Groups {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
 )
 
 // stalledDeploys names the registered hosts that a deploy has drained, and has not put back in time.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/traffic"
 )
 
 // followTime is how long after a change load balancers may differ: one is always the first.

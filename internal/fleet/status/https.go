@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/https"
 )
 
 const (

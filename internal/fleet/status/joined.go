@@ -8,17 +8,17 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/route"
 )
 
 // addJoined adds what only a cluster with joined machines has.
-func (s *Status) addJoined(machines []enroll.MachineState, tokens []enroll.Token) {
-	machines = slices.DeleteFunc(slices.Clone(machines), func(m enroll.MachineState) bool { return m.State == enroll.Revoked })
+func (s *Status) addJoined(machines []inventory.MachineState, tokens []inventory.Token) {
+	machines = slices.DeleteFunc(slices.Clone(machines), func(m inventory.MachineState) bool { return m.State == inventory.Revoked })
 	if len(machines) == 0 {
 		return
 	}
@@ -29,12 +29,12 @@ func (s *Status) addJoined(machines []enroll.MachineState, tokens []enroll.Token
 		}
 	}
 	for _, m := range machines {
-		if isOnline := m.State == enroll.Online; isOnline || !m.IsLockedOut && m.Expires.Equal(latest[path.Join(string(m.Role), m.Name)]) {
+		if isOnline := m.State == inventory.Online; isOnline || !m.IsLockedOut && m.Expires.Equal(latest[path.Join(string(m.Role), m.Name)]) {
 			s.addMachine(m.Machine, isOnline)
 		}
 	}
 	s.addLockedOut(machines)
-	for _, t := range enroll.Expiring(tokens, s.snap.At) {
+	for _, t := range inventory.Expiring(tokens, s.snap.At) {
 		verb := "expires"
 		if s.snap.At.After(t.Expires) {
 			verb = "expired"
@@ -48,7 +48,7 @@ func (s *Status) addJoined(machines []enroll.MachineState, tokens []enroll.Token
 }
 
 // addLockedOut adds the machines that run with an expired certificate.
-func (s *Status) addLockedOut(machines []enroll.MachineState) {
+func (s *Status) addLockedOut(machines []inventory.MachineState) {
 	var byRole groups[pki.Role, string]
 	for _, m := range machines {
 		if m.IsLockedOut {
@@ -75,7 +75,7 @@ func (s *Status) addLockedOut(machines []enroll.MachineState) {
 // renewers are the units that renew certificates.
 var renewers = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rollcall-host", pki.Balancer: "rollcall-lbsync"}
 
-func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
+func (s *Status) addMachine(m inventory.Machine, isOnline bool) {
 	if m.Role == pki.Balancer && isOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
 		s.addUnlisted(m)
 	}
@@ -95,7 +95,7 @@ func (s *Status) addMachine(m enroll.Machine, isOnline bool) {
 
 // addUnlisted adds a load balancer that is online and has never reported on hosts. That is normal for an lbsync with only feeds, and for any
 // other until there is a host to serve.
-func (s *Status) addUnlisted(m enroll.Machine) {
+func (s *Status) addUnlisted(m inventory.Machine) {
 	name := m.Name
 	if slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Name == name && r.Kind == route.KindFeed }) {
 		s.addBalancer(snapshot.Balancer{Name: name, Kind: route.KindFeed, Prefixes: []string{}})
@@ -111,12 +111,12 @@ func (s *Status) addUnlisted(m enroll.Machine) {
 }
 
 // isServing reports whether a host is registered, or a load balancer reports. A node that runs is online.
-func (s *Status) isServing(m enroll.Machine) bool {
+func (s *Status) isServing(m inventory.Machine) bool {
 	if m.Role == pki.Balancer {
 		return slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name && !b.Silent })
 	}
 	for _, one := range s.snap.Services {
-		if m.Role != pki.Host || path.Dir(one.Prefix) != config.ServicesDir || !slices.Contains(m.Services, path.Base(one.Prefix)) {
+		if m.Role != pki.Host || path.Dir(one.Prefix) != dirs.Services || !slices.Contains(m.Services, path.Base(one.Prefix)) {
 			continue
 		}
 		for name := range one.Entries {
@@ -149,7 +149,7 @@ func (s *Status) addUnfollowed() {
 			continue
 		}
 		p := ofService(one, NoBalancer, "No load balancer follows "+one.Prefix+", so its hosts get no traffic", "If they should, add the service to lbsync.yaml.")
-		meant := config.ServicesDir + one.Prefix
+		meant := dirs.Services + one.Prefix
 		if path.Dir(one.Prefix) == "/" {
 			p.Action = "If they should, register them in " + meant + "."
 		}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 )
 
 // addNewer adds the changes that load balancers keep although the registry lacks them, as after a restore. A new load balancer would not
@@ -58,13 +59,13 @@ func (s *Status) listsAsNewer(names []route.Name) bool {
 func (s *Status) describeChange(c reports.Change) (what, action string) {
 	dir, key, _ := strings.Cut(strings.TrimPrefix(c.Key, "/"), "/")
 	switch "/" + dir {
-	case route.Dir:
+	case dirs.Routes:
 		return describeRoute(c, key)
-	case drain.Dir:
+	case dirs.Drains:
 		return describeDrain(c, key, s.snap.At)
-	case setting.Dir:
+	case dirs.Settings:
 		return s.describeSetting(c, key)
-	case https.Dir:
+	case dirs.HTTPS:
 		return describeHTTPS(c)
 	}
 	return "", ""

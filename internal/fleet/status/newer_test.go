@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 )
 
 func TestNewerChangesNameTheirCommands(t *testing.T) {

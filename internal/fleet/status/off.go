@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 )
 
 // An OffMachine is a node or a load balancer that belongs to the cluster, and has shut down.
@@ -36,7 +36,7 @@ func (s *Status) OffNames(role pki.Role) (names []string) {
 // expectedNodes returns those that have joined and are not revoked, forgotten or autoscaled, sorted.
 func (s *Status) expectedNodes() (names []string) {
 	for i := range s.joined.Machines {
-		if m := &s.joined.Machines[i]; m.Role == pki.Node && m.State != enroll.Revoked && !m.IsForgotten && !m.IsAutoscaled {
+		if m := &s.joined.Machines[i]; m.Role == pki.Node && m.State != inventory.Revoked && !m.IsForgotten && !m.IsAutoscaled {
 			names = append(names, m.Name)
 		}
 	}
@@ -49,7 +49,7 @@ func (s *Status) isRevoked(role pki.Role, name string) (isRevoked bool) {
 	for i := range s.joined.Machines {
 		switch m := &s.joined.Machines[i]; {
 		case m.Role != role || m.Name != name:
-		case m.State != enroll.Revoked:
+		case m.State != inventory.Revoked:
 			return false
 		default:
 			isRevoked = true
@@ -118,8 +118,8 @@ func (b offBalancer) hasServed(one *Service) bool {
 // offBalancers returns them with the latest first.
 func (s *Status) offBalancers() (all []offBalancer) {
 	for _, b := range s.snap.Off {
-		i := slices.IndexFunc(s.joined.Machines, func(m enroll.MachineState) bool {
-			return m.Role == pki.Balancer && m.Name == b.Name && m.State != enroll.Revoked
+		i := slices.IndexFunc(s.joined.Machines, func(m inventory.MachineState) bool {
+			return m.Role == pki.Balancer && m.Name == b.Name && m.State != inventory.Revoked
 		})
 		switch {
 		case i < 0 && (b.IsStatic || s.isRevoked(pki.Balancer, b.Name)): // It is retired.

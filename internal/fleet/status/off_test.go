@@ -6,21 +6,21 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 )
 
 // machineOf takes traits such as "off revoked".
-func machineOf(role pki.Role, name, traits string) enroll.MachineState {
-	m := enroll.MachineState{Machine: enroll.Machine{Identity: pki.Identity{Role: role, Name: name}}, State: enroll.Offline}
+func machineOf(role pki.Role, name, traits string) inventory.MachineState {
+	m := inventory.MachineState{Machine: inventory.Machine{Identity: pki.Identity{Role: role, Name: name}}, State: inventory.Offline}
 	m.IsForgotten = strings.Contains(traits, "forgotten")
 	m.IsAutoscaled = role == pki.Balancer && !strings.Contains(traits, "static")
 	if strings.Contains(traits, "revoked") {
-		m.State = enroll.Revoked
+		m.State = inventory.Revoked
 	}
 	return m
 }

@@ -6,10 +6,10 @@ import (
 	"path"
 	"slices"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 )
 
 // wrongPrefixes says which load balancers hold hosts in this service that are registered only in another one.
@@ -49,7 +49,7 @@ func (j serviceJudge) isMisnamed() bool {
 		right = append(right, j.rightPrefixes(e)...)
 	}
 	for _, name := range j.Names() { // The default prefix shows it also if the held hosts are gone, or the typo was just corrected.
-		right = append(right, path.Join(config.ServicesDir, name))
+		right = append(right, path.Join(dirs.Services, name))
 	}
 	return slices.ContainsFunc(j.status.snap.Services, func(other *snapshot.Service) bool {
 		return slices.Contains(right, other.Prefix) && other.Count((*hoststate.Balancer).Runs) > 0

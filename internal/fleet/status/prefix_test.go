@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 )
 
 // lb1 follows /web. lb2 is the only one that follows /typo, and it has crashed.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 )
 
 const actionList = `Run "registry route ls". See docs/troubleshooting.md.`

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 )
 
 // A Route is the verdict on one.

@@ -10,13 +10,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 // balancer has the services blue, green and web.
@@ -35,7 +36,7 @@ func view(routes string, all ...route.Report) *snapshot.Routes {
 	var files []snapshot.File
 	for line := range strings.SplitSeq(routes, ";") {
 		if name, target, found := strings.Cut(line, " "); found {
-			files = append(files, snapshot.File{Key: route.Dir + "/" + name, Entry: hoststate.Entry{Value: target}})
+			files = append(files, snapshot.File{Key: dirs.Routes + "/" + name, Entry: hoststate.Entry{Value: target}})
 		}
 	}
 	v := snapshot.NewRoutes(files, nil, nil)

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/route"
 )
 
 // A RouteState is one route, and what the load balancers do with it.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/traffic"
 )
 
 // A Service is the verdict on one.

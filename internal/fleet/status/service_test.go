@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 )
 
 // The service blue has a host, and web has none.

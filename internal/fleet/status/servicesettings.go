@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/setting"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/model/traffic"
 )
 
 // notice is the severity of what needs no operator, and leaves the health as it is.

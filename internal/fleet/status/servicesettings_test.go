@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/model/traffic"
 )
 
 // withTimeouts returns a cluster whose services have a response timeout in the registry, unless value is empty. Commas separate its load

@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 )
 
 // A Side is one service of a route.
@@ -59,7 +59,7 @@ func (s *Status) addSides() {
 	for i := 0; len(s.routes.routes) > 0 && i < len(s.snap.Services); i++ {
 		one := s.snap.Services[i]
 		names := one.Names()
-		if len(names) == 0 && path.Dir(one.Prefix) == config.ServicesDir {
+		if len(names) == 0 && path.Dir(one.Prefix) == dirs.Services {
 			names = []string{path.Base(one.Prefix)}
 		}
 		for _, name := range names {

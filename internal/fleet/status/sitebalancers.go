@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 )
 
 // Serving says what a load balancer does about the registry's certificate for a name.

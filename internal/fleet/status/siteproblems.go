@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 const actionLbsyncLog = `Run "registry https ls", and "journalctl -u rollcall-lbsync" on the load balancer.`

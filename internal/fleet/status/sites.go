@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/https"
 )
 
 // A SiteState describes a name's HTTPS in one word.

@@ -5,9 +5,9 @@ package status
 import (
 	"slices"
 
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/enroll"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/route"
 )
 
 // Status is the verdict on a snapshot.
@@ -31,7 +31,7 @@ type Status struct {
 	Versions map[string][]string `json:"versions,omitempty"`
 
 	snap     *snapshot.Snapshot
-	joined   enroll.Inventory
+	joined   inventory.Inventory
 	routes   *routeList
 	sides    map[string]*side // by the names of services in lbsync.yaml
 	previous map[route.Name]route.Target
@@ -42,7 +42,7 @@ type Status struct {
 
 // A Cluster is what a caller knows besides the keys. Each part may be empty.
 type Cluster struct {
-	enroll.Inventory
+	inventory.Inventory
 	Nodes []Node
 	// Previous has the targets that some routes had before their present ones.
 	Previous map[route.Name]route.Target

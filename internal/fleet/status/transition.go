@@ -5,9 +5,9 @@ import (
 	"path"
 	"slices"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/enroll"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
 )
 
 // excusedPods returns the load balancers that are starting or stopping while others serve all their services.
@@ -40,7 +40,7 @@ func hasSteadyBalancer(snap *snapshot.Snapshot) bool {
 }
 
 // isComingOrGoing reports whether a joined load balancer needs no report now. A pod joins some seconds before its lbsync starts.
-func (s *Status) isComingOrGoing(m enroll.Machine) bool {
+func (s *Status) isComingOrGoing(m inventory.Machine) bool {
 	isNew := m.IsAutoscaled && s.snap.At.Sub(m.Joined) < hoststate.TransitionTTL
 	return (isNew || s.snap.InTransition[m.Name]) && hasSteadyBalancer(s.snap)
 }

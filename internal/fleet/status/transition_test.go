@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 )
 
 // A load balancer that is "empty" serves no host, and one that is "marked" has said that it is starting or stopping.
@@ -56,7 +56,7 @@ func TestTransitionFromJoinToFirstReport(t *testing.T) {
 		"new,up": status.OK, "new": status.Unknown, "new static,up": status.Unknown, "stuck,up": status.Unknown,
 	} {
 		snap, cluster := siteWith(t, strings.Split(balancers, ","))
-		cluster.Machines[0].State = enroll.Online
+		cluster.Machines[0].State = inventory.Online
 		cluster.Machines[0].Joined = snap.At.Add(-10 * time.Second)
 		if strings.Contains(balancers, "stuck") {
 			cluster.Machines[0].Joined = snap.At.Add(-time.Minute)

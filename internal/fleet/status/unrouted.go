@@ -4,11 +4,11 @@ import (
 	"path"
 	"slices"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
-	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 // isDefault reports whether a joined load balancer sends the service the requests that match no route.
 func (j serviceJudge) isDefault() bool {
 	name := j.status.joined.DefaultService
-	return name != "" && j.Prefix == path.Join(config.ServicesDir, name)
+	return name != "" && j.Prefix == path.Join(dirs.Services, name)
 }
 
 // isVacantDefault reports whether it is the default service only by name: it has never had a host.
@@ -27,7 +27,7 @@ func (j serviceJudge) isVacantDefault() bool {
 	if !j.isDefault() || len(j.Hosts) > 0 || j.status.joined.DefaultHadHosts {
 		return false
 	}
-	return !slices.ContainsFunc(j.status.joined.Machines, func(m enroll.MachineState) bool {
+	return !slices.ContainsFunc(j.status.joined.Machines, func(m inventory.MachineState) bool {
 		return m.Role == pki.Host && slices.Contains(m.Services, j.status.joined.DefaultService)
 	})
 }

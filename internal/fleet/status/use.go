@@ -3,9 +3,9 @@ package status
 import (
 	"slices"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
 )
 
 // A use is what one load balancer needs a service for. Only a service that is needed can have an outage.

@@ -3,20 +3,20 @@ package status
 import (
 	"strings"
 
-	"rollcall/internal/security/enroll"
+	"rollcall/internal/model/inventory"
 )
 
 // UnknownVersion lists the machines that have not reported yet, or only to a node of an earlier release.
 const UnknownVersion = "unknown"
 
 // mixedVersions returns the machines that run each version, or nil if all run the same. Images have 1.2.3 where packages have v1.2.3.
-func mixedVersions(machines []enroll.MachineState) map[string][]string {
+func mixedVersions(machines []inventory.MachineState) map[string][]string {
 	spellings := map[string]string{}
 	versions := map[string][]string{}
 	var unknown []string
 	for _, m := range machines {
 		name := string(m.Role) + "/" + m.Name
-		if m.Version == "" && m.State == enroll.Online {
+		if m.Version == "" && m.State == inventory.Online {
 			unknown = append(unknown, name)
 		}
 		if m.Version == "" {

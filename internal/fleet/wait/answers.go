@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 )
 
 // An Identity names a load balancer for longer than its reports last.

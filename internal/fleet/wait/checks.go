@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/hoststate"
 	"rollcall/registry/client"
 )
 
@@ -166,11 +167,11 @@ func (c *Checks) Due() (due time.Time) {
 // AwaitVerdicts returns when the entries of some keys are no longer known to be outdated: each host has passed a new check, is down, or has no
 // agent that answers. It also returns at a deadline and on an error, which the wait that follows will meet again.
 func (c *Checks) AwaitVerdicts(ctx context.Context, keys []string, deadline time.Time) {
-	index, err := c.src.Index(ctx, healthcheck.Dir)
+	index, err := c.src.Index(ctx, dirs.Checks)
 	if err != nil {
 		return
 	}
-	watcher := Watch(ctx, c.src.Client, answerTime, index, append([]string{healthcheck.Dir}, keys...)...)
+	watcher := Watch(ctx, c.src.Client, answerTime, index, append([]string{dirs.Checks}, keys...)...)
 	defer watcher.Close()
 	watcher.Wake()
 	_, _ = watcher.Until(ctx, deadline, func(ctx context.Context) (isOver bool, _ error) {

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/hoststate"
 )
 
 // An older agent does not answer, and neither does curl.

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/registry/client"
 )
 

@@ -12,13 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/ops/drains"
 	"rollcall/internal/server/direct"
 	"rollcall/lbsync/applied"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -218,7 +218,7 @@ func TestVanishedMember(t *testing.T) {
 			if !isForgotten {
 				s.remove(member.Key("/r"))
 				s.want(result(), "unknown", "lb1 a.cfg: it vanished from the registry")
-			} else if err := maintenance.Forget(s.t.Context(), s.Client, member.Key("/r")); err == nil {
+			} else if err := drains.Forget(s.t.Context(), s.Client, member.Key("/r")); err == nil {
 				s.want(result(), "met", "")
 			} else {
 				s.t.Error(err)

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 )
 
 // A condition is what a [Host] waits for. It has no clock and no network. Package hoststate judges the balancers.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
 	"rollcall/registry/client"
 )
 

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
 
@@ -110,7 +110,7 @@ func (w *Watcher) Until(ctx context.Context, deadline time.Time, check Condition
 }
 
 // Wake has the next check come immediately.
-func (w *Watcher) Wake() { follow.Wake(w.changed) }
+func (w *Watcher) Wake() { notify.Wake(w.changed) }
 
 // WakeAt schedules a check, unless the time is zero. Only the goroutine that calls [Watcher.Until] may call it.
 func (w *Watcher) WakeAt(t time.Time) {

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"syscall"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // A status is what the checks say about a service.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // A cause has nothing of the target, the response or the output, and nothing that differs from check to check.

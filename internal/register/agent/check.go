@@ -12,9 +12,9 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/httpprobe"
-	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
 )
 
 // A Check says whether a service works.

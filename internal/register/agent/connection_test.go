@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry"
 	"rollcall/registry/client"

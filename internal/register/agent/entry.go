@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/ownaddr"
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/pool"
 )
 
 // placeholder matches what looks like one, with the colon of a port if that follows. JSON does not match.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 func TestEntryInAState(t *testing.T) {

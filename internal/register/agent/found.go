@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/machines"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/machines"
 	"rollcall/registry/client"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/systemd"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 

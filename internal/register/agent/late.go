@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/model/healthcheck"
 )
 
 // A lateProbe tells a busy service from one that hangs. A check waits in the service's queue, so its time-out says nothing of that. The probe

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // lbsync tells a busy host from a broken one by the cause in its entry.

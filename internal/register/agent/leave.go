@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/registry/client"
 )
 

@@ -10,11 +10,11 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/register/cloud"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -153,7 +153,7 @@ func TestTheEndWithoutAnAnswer(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeSite(t)
 			m := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "a.cfg", Prefixes: []string{"/frontends"}}
-			if _, err := f.Set(t.Context(), m.Key(config.DefaultReport), m.Text(), client.SetOptions{}); err != nil {
+			if _, err := f.Set(t.Context(), m.Key(dirs.Reports), m.Text(), client.SetOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			f.setAway(isAway)

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/cloud"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

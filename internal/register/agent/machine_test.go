@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

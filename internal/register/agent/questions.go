@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/healthcheck"
 	"rollcall/internal/fleet/wait"
-	"rollcall/lbsync/follow"
+	"rollcall/internal/model/healthcheck"
 	"rollcall/registry/client"
 )
 
@@ -61,7 +61,7 @@ func newQuestions(needed int) *questions {
 func (q *questions) add(id string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	follow.Wake(q.changed)
+	notify.Wake(q.changed)
 	if i := slices.IndexFunc(q.recent, func(one *question) bool { return one.id == id }); i >= 0 {
 		q.recent[i].askedAt = time.Now()
 		return
@@ -71,7 +71,7 @@ func (q *questions) add(id string) {
 	}
 	q.recent = append(q.recent, &question{id: id, askedAt: time.Now()})
 	q.cause = ""
-	follow.Wake(q.asked)
+	notify.Wake(q.asked)
 }
 
 // pending returns the questions for which a check that begins now counts.
@@ -96,7 +96,7 @@ func (q *questions) note(pending []*question, cause string) (again time.Duration
 	for _, one := range pending {
 		one.count(cause == "")
 		if q.isPassed(one) || cause != q.cause {
-			follow.Wake(q.changed)
+			notify.Wake(q.changed)
 		}
 		q.cause = cause
 		switch {
@@ -153,7 +153,7 @@ func (s *Service) answerQuestions(ctx context.Context, q *questions) {
 		}
 		if wait.IsTransient(err) {
 			sleep.For(ctx, retryPause)
-			follow.Wake(q.changed)
+			notify.Wake(q.changed)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"rollcall/internal/base/faults"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // awaitCheck plays a wait of 20 seconds for an entry that stays up. It returns how long that took, or why it failed.

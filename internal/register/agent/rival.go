@@ -8,8 +8,8 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/ops/machines"
 	"rollcall/registry/client"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
 	"rollcall/internal/test/testenv"
 	"rollcall/registry/client"
 )

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/routing"
-	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/routes"
 )
 
 // A claimer creates the missing routes of a service, beside its heartbeats.
@@ -29,12 +29,12 @@ func (c *claimer) noteValue(value string) {
 
 func (c *claimer) noteHeartbeat(err error) {
 	if err == nil && c.isUp.Load() {
-		follow.Wake(c.beat)
+		notify.Wake(c.beat)
 	}
 }
 
 // run sends no request while all claims are settled.
-func (c *claimer) run(ctx context.Context, claims *routing.Claims) {
+func (c *claimer) run(ctx context.Context, claims *routes.Claims) {
 	var retry <-chan time.Time
 	for {
 		select {
@@ -58,10 +58,10 @@ func (c *claimer) run(ctx context.Context, claims *routing.Claims) {
 
 // claimRoutes creates the service's routes until stop is called or ctx ends.
 func (s *Service) claimRoutes(ctx context.Context, c *claimer) (stop func()) {
-	names, _ := routing.ParseClaims(s.Routes) // Validate has checked them.
+	names, _ := routes.ParseClaims(s.Routes) // Validate has checked them.
 	if len(names) == 0 {
 		return func() {}
 	}
-	claims := routing.NewClaims(s.source(), path.Dir(s.entry.key), names, s.logger())
+	claims := routes.NewClaims(s.source(), path.Dir(s.entry.key), names, s.logger())
 	return background(ctx, func(ctx context.Context) { c.run(ctx, claims) })
 }

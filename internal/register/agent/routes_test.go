@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -40,7 +41,7 @@ func newRoutedSite(t *testing.T) *routedSite {
 	s := &routedSite{t: t}
 	s.loseData()
 	s.url = "http://" + lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, route.Dir+"/") {
+		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, dirs.Routes+"/") {
 			s.reads.Add(1)
 		}
 		s.api.Load().ServeHTTP(w, r)

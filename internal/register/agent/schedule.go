@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // The defaults of a [Check].

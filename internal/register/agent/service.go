@@ -16,9 +16,9 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/routing"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/routes"
 	"rollcall/registry/client"
 )
 
@@ -58,7 +58,7 @@ type Settings struct {
 // Defaults returns settings that lack the nodes, a key and a value.
 func Defaults() Settings {
 	return Settings{
-		TTL: 15 * time.Second, DrainTimeout: 30 * time.Second, Reports: config.DefaultReport,
+		TTL: 15 * time.Second, DrainTimeout: 30 * time.Second, Reports: dirs.Reports,
 		Check: Check{Rise: defaultRise, Fall: defaultFall, Interval: defaultInterval, Timeout: 2 * time.Second},
 	}
 }
@@ -78,7 +78,7 @@ func (s *Settings) Validate() error {
 	if err := s.Check.validate(); err != nil {
 		return err
 	}
-	if _, err := routing.ParseClaims(s.Routes); err != nil {
+	if _, err := routes.ParseClaims(s.Routes); err != nil {
 		return fmt.Errorf("--route: %w", err)
 	}
 	return s.validateEntry()

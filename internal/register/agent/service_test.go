@@ -20,10 +20,10 @@ import (
 
 	"rollcall/internal/base/child/childtest"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/server/direct"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -123,7 +123,7 @@ func (f *fakeSite) report(t *testing.T, state string, ttl time.Duration) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Set(t.Context(), reports.Dir(config.DefaultReport, "/frontends")+"/lb1", string(text), client.SetOptions{TTL: ttl}); err != nil {
+	if _, err := f.Set(t.Context(), reports.Dir(dirs.Reports, "/frontends")+"/lb1", string(text), client.SetOptions{TTL: ttl}); err != nil {
 		t.Fatal(err)
 	}
 }

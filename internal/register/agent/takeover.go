@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/registry/client"
 )
 

@@ -3,8 +3,8 @@ package agent
 import (
 	"time"
 
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/healthcheck"
+	"rollcall/internal/model/pool"
 )
 
 // causeMemory is how long an entry keeps a cause that has stopped occurring. Causes that alternate therefore wake no watcher.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"rollcall/internal/base/ownaddr"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 )
 
 // The methods in this file let another process than the agent judge a service that it has set up. They write nothing.

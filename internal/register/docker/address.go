@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // A port is one that a container exposes. It is published if it has a PublicPort.

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/routing"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/routes"
 	"rollcall/internal/register/agent"
-	"rollcall/lbsync/pool"
 )
 
 // serviceLabel marks the containers to register. The names of all labels begin with labelPrefix.
@@ -126,7 +126,7 @@ func (c *container) service(t template) (agent.Settings, error) {
 
 // routes returns the valid names in its label, and an error for the others.
 func (c *container) routes() (valid []string, err error) {
-	names, err := routing.ParseClaims(strings.Split(c.label("route"), ","))
+	names, err := routes.ParseClaims(strings.Split(c.label("route"), ","))
 	for _, name := range names {
 		valid = append(valid, string(name))
 	}

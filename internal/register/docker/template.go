@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"path"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
 )
 
 // A template has what the entries of all containers have in common.
@@ -39,11 +40,11 @@ func (t template) machine() string {
 func (t template) keyed(c *container) agent.Settings {
 	s, service, name := t.Settings, c.label("service"), t.machine()+"-"+c.name()
 	s.Key, s.OutlivesAgent = path.Join("/", service, name), !t.asJoined
-	if t.asJoined && path.Dir(path.Dir(s.Key)) == config.ServicesDir {
+	if t.asJoined && path.Dir(path.Dir(s.Key)) == dirs.Services {
 		service = path.Base(service)
 	}
 	switch {
-	case !config.IsServiceName(service):
+	case !pool.IsServiceName(service):
 	case t.host == "":
 		s.KeyInServices = string(enroll.EntryKey(service, name))
 	case t.asJoined:

@@ -15,10 +15,11 @@ import (
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/whereami"
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/ops/drains"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 )
 
 // Balancers forgets the silent load balancers whose machines or pods have ended. Any number of processes can do this.
@@ -59,7 +60,7 @@ func (b *Balancers) Poll(ctx context.Context) error {
 	b.Faults.Note(faults.Source, "terminated load balancers", err)
 	for _, id := range ended {
 		for _, e := range silent[id] {
-			failure := maintenance.Forget(ctx, b.Registry.Client, e.Keys...)
+			failure := drains.Forget(ctx, b.Registry.Client, e.Keys...)
 			if err = errors.Join(err, failure); failure == nil {
 				b.Log.InfoContext(ctx, "load balancer forgotten: its machine or pod was terminated", "balancer", e.ID, "instance_id", id)
 			}
@@ -77,7 +78,7 @@ func (b *Balancers) candidates(ctx context.Context) ([]snapshot.Balancer, error)
 	}
 	joined, err := enroll.Admin{Client: b.Registry.Client}.Machines(ctx)
 	for _, m := range joined {
-		if m.Role == pki.Balancer && m.State == enroll.Online {
+		if m.Role == pki.Balancer && m.State == inventory.Online {
 			all = slices.DeleteFunc(all, func(e snapshot.Balancer) bool { return e.Name == m.Name })
 		}
 	}

@@ -7,12 +7,12 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // Only a silent balancer whose machine has ended is forgotten.
@@ -24,13 +24,16 @@ func TestBalancersOfEndedMachines(t *testing.T) {
 		"ended": "i-1", "i-2": "", "i-2.ec2.internal": "", "reports": "i-1", "shuts-down": "i-3", "runs": "i-4", "i-1": "i-4", "elsewhere": "4711", "unknown": "",
 	} {
 		m := reports.Member{ID: "0a1b2c3d", Name: name, Config: "/lb.cfg", InstanceID: id}
-		nodetest.Set(t, c, m.Key(config.DefaultReport), m.Text())
+		nodetest.Set(t, c, m.Key(dirs.Reports), m.Text())
 	}
 	nodetest.Set(t, c, "/_lbsync/web/reports.0a1b2c3d", reports.Report{Version: 1, Complete: true, Name: "reports", Member: "0a1b2c3d", Prefix: "/web"}.Text())
 	for id, state := range map[string]string{"i-1": "Terminated", "i-2": "Terminated", "i-3": "Terminating", "4711": "Terminated"} {
 		cloud.SetMember(id, state)
 	}
-	b := hooks.Balancers{Registry: snapshot.Source{Client: c, Reports: config.DefaultReport}, Source: hooks.EC2{AWS: cloud.Config}, Log: slog.New(slog.DiscardHandler)}
+	b := hooks.Balancers{
+		Registry: snapshot.Source{Client: c, Reports: dirs.Reports}, Source: hooks.EC2{AWS: cloud.Config},
+		Log: slog.New(slog.DiscardHandler),
+	}
 	b.Faults = &faults.Set{}
 	poll := func(fails bool, want string) {
 		t.Helper()

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/machines"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

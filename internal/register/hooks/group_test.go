@@ -15,13 +15,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -51,7 +51,7 @@ type wire struct {
 }
 
 func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
-	if w.marks != nil && r.Method != http.MethodGet && strings.Contains(r.URL.Path, drain.Dir+"/") {
+	if w.marks != nil && r.Method != http.MethodGet && strings.Contains(r.URL.Path, dirs.Drains+"/") {
 		return w.marks(r)
 	}
 	if r.URL.Path == "/v1/heartbeats" {
@@ -76,7 +76,7 @@ func (s *groupSite) run(w *wire, changes ...func(*hooks.Group)) (stop func()) {
 		s.t.Fatal(err)
 	}
 	g := &hooks.Group{
-		Name: "web", Service: "frontends", Machines: &machines.Machines{Client: c, Reports: config.DefaultReport},
+		Name: "web", Service: "frontends", Machines: &machines.Machines{Client: c, Reports: dirs.Reports},
 		DrainTimeout: patient, Log: slog.New(slog.DiscardHandler), Period: 200 * time.Millisecond,
 		Source: &hooks.AutoScalingGroup{Name: "web", Port: 8080, AWS: s.aws.Config}, EndsMachines: true,
 	}
@@ -197,7 +197,7 @@ func TestGroupHasLeftElsewhere(t *testing.T) {
 		nodetest.Eventually(t, value("1"), s.entry("i-1"))
 		s.aws.SetAway(true)
 		w.awaitLook(t)
-		others := machines.Machines{Client: s.registry, Reports: config.DefaultReport}
+		others := machines.Machines{Client: s.registry, Reports: dirs.Reports}
 		if _, err := others.Drain(t.Context(), "i-1", machines.Departure{By: "another process", Timeout: patient, Stay: time.Hour}); err != nil {
 			t.Fatal(err)
 		}

@@ -14,9 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/machines"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/ops/machines"
 )
 
 // lowestPort is the number from which a third column is more likely a port than a zone.
@@ -153,7 +154,7 @@ func (l *list) add(one listed) error {
 		l.ignoref("%s has no port %s", server.Addr.Addr(), hint)
 	}
 	name := nameOfAddr.Replace(one.text("addr"))
-	if !pool.IsWord(name) {
+	if !text.IsWord(name) {
 		name = nameOfAddr.Replace(server.Addr.String())
 	}
 	name = cmp.Or(one.text("name"), name)

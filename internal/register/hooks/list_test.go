@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // readList returns what a load balancer reads from the entry of the member a, with what is ignored, or the error.

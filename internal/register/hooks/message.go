@@ -3,7 +3,7 @@ package hooks
 import (
 	"encoding/json"
 
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/cloud/lifecycle"
 )
 

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/cloud/lifecycle"
-	"rollcall/lbsync/drain"
 )
 
 // LockTime is the usual time for which a message belongs to the node that has read it. If the node dies, another one gets the message then.

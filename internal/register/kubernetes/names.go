@@ -9,8 +9,8 @@ import (
 	"path"
 	"strings"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/register/hooks"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -28,11 +28,11 @@ func (n naming) key(pod string) string {
 	if n.group != "" {
 		pod = strings.TrimLeft(n.group, "_") + "." + pod // A key that begins with _ is hidden.
 	}
-	if len(pod) <= pool.MaxWordLen {
+	if len(pod) <= text.MaxWordLen {
 		return pod
 	}
 	sum := sha256.Sum256([]byte(pod))
-	return fmt.Sprintf("%x%s", sum[:hashLen], pod[len(pod)-pool.MaxWordLen+2*hashLen:])
+	return fmt.Sprintf("%x%s", sum[:hashLen], pod[len(pod)-text.MaxWordLen+2*hashLen:])
 }
 
 // keyed returns the pods by the names of their entries. One without a port gets that of its entry, or is left out.

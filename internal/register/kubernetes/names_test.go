@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 
@@ -104,11 +104,11 @@ func TestEndedInGroup(t *testing.T) {
 // Each key is visible, is an instance id, matches the access rule of its namespace, and differs from the others.
 func TestKeys(t *testing.T) {
 	t.Parallel()
-	long, seen := strings.Repeat("p", pool.MaxWordLen-len(".shop")), map[string]bool{}
+	long, seen := strings.Repeat("p", text.MaxWordLen-len(".shop")), map[string]bool{}
 	for _, group := range []string{"", "east", "west", "_north", long} {
 		for _, pod := range []string{"web-0", long, "a" + long, "b" + long} {
 			key := naming{group: group}.key(pod + ".shop")
-			if matches, _ := path.Match("[^_]*.shop", key); !matches || !pool.IsWord(key) || seen[key] {
+			if matches, _ := path.Match("[^_]*.shop", key); !matches || !text.IsWord(key) || seen[key] {
 				t.Errorf("%s in the group %q: %s", pod, group, key)
 			}
 			seen[key] = true

@@ -13,11 +13,11 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/routing"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/ops/routes"
 	"rollcall/internal/register/hooks"
-	"rollcall/lbsync/pool"
 )
 
 // routeAnnotation has the names of a Service's routes, separated by commas. EndpointSlices have only the labels of their Service.
@@ -51,9 +51,9 @@ func (a *API) services(ctx context.Context, namespace string) ([]labelledService
 type routeSync struct {
 	sync    *Sync
 	lease   *lease
-	claims  map[string]*routing.Claims // by the value of the label
-	failing bool                       // the log has the failure of the API
-	invalid string                     // the problems that the log has
+	claims  map[string]*routes.Claims // by the value of the label
+	failing bool                      // the log has the failure of the API
+	invalid string                    // the problems that the log has
 }
 
 // run works until ctx ends. It checks all routes at first, and when the registry has lost the lease.
@@ -95,7 +95,7 @@ func (r *routeSync) wanted(ctx context.Context, services []labelledService) map[
 	wanted := map[string][]route.Name{}
 	var problems error
 	for _, s := range services {
-		names, err := routing.ParseClaims(strings.Split(s.Metadata.Annotations[routeAnnotation], ","))
+		names, err := routes.ParseClaims(strings.Split(s.Metadata.Annotations[routeAnnotation], ","))
 		if err != nil {
 			problems = errors.Join(problems, fmt.Errorf("the Service %s/%s: %w", s.Metadata.Namespace, s.Metadata.Name, err))
 		}
@@ -112,14 +112,14 @@ func (r *routeSync) wanted(ctx context.Context, services []labelledService) map[
 }
 
 func (r *routeSync) update(ctx context.Context, wanted map[string][]route.Name) {
-	maps.DeleteFunc(r.claims, func(service string, _ *routing.Claims) bool { return wanted[service] == nil })
+	maps.DeleteFunc(r.claims, func(service string, _ *routes.Claims) bool { return wanted[service] == nil })
 	for service, names := range wanted {
 		if r.claims[service] == nil {
 			dir, err := r.sync.group(service).Dir(ctx)
 			if err != nil {
 				continue // The group logs failures.
 			}
-			r.claims[service] = routing.NewClaims(r.sync.Machines.Source(), dir, nil, r.sync.Log.With("service", service))
+			r.claims[service] = routes.NewClaims(r.sync.Machines.Source(), dir, nil, r.sync.Log.With("service", service))
 		}
 		r.claims[service].Want(names)
 	}

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/routetest"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
@@ -50,7 +50,7 @@ func TestRouteAnnotation(t *testing.T) {
 	b.Await(t, "shop.test/", "pod")
 	b.Await(t, "api.test/v1", "pod")
 
-	for _, dir := range []string{route.Dir, hooksDir} {
+	for _, dir := range []string{dirs.Routes, hooksDir} {
 		if _, err := c.Delete(t.Context(), dir, client.DeleteOptions{Recursive: true}); err != nil {
 			t.Fatal(err)
 		}

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/register/hooks"
-	"rollcall/lbsync/pool"
 )
 
 // The labels of a Service. Its EndpointSlices have them, too.

@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/machines"
-	"rollcall/internal/fleet/routing"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/ops/machines"
+	"rollcall/internal/ops/routes"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/follow"
 	"rollcall/registry/client"
 )
 
@@ -56,7 +56,7 @@ func (s *Sync) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { v.run(ctx, s.API, s.Namespace) })
 	l := &lease{client: s.Machines.Client, key: s.leaseKey(), view: v, log: s.Log}
-	routes := &routeSync{sync: s, lease: l, claims: map[string]*routing.Claims{}}
+	routes := &routeSync{sync: s, lease: l, claims: map[string]*routes.Claims{}}
 	l.lead(ctx, func(ctx context.Context) { s.follow(ctx, v, routes) })
 }
 
@@ -79,7 +79,7 @@ func (s *Sync) follow(ctx context.Context, v *view, routes *routeSync) {
 // tell, such entries expire.
 func (s *Sync) registered(ctx context.Context) map[string]*service {
 	found := map[string]*service{}
-	for _, parent := range []string{"/", config.ServicesDir} {
+	for _, parent := range []string{"/", dirs.Services} {
 		root, err := s.Machines.Client.Get(ctx, parent, client.GetOptions{})
 		if err != nil {
 			continue
@@ -163,7 +163,7 @@ func (s *service) set(all []endpointSlice) {
 		s.noteEnded(*previous, all)
 	}
 	s.changedAt = time.Now()
-	follow.Wake(s.changed)
+	notify.Wake(s.changed)
 }
 
 // noteEnded records the terminating pods that have left their slices. Other pods leave while they run: when a selector or a label changes,

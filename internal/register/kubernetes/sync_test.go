@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/server/direct"
 	"rollcall/internal/server/node/nodetest"

@@ -23,7 +23,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/traffic"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )

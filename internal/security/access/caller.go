@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"rollcall/internal/base/ownaddr"
-	"rollcall/internal/fleet/healthcheck"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -203,16 +203,16 @@ func (c *caller) checkPatterns(w httpapi.Write) error {
 	if w.Key.IsBelow(route.HostsDir) {
 		return c.mayClaim(w)
 	}
-	isAboutCheck := w.Key.IsBelow(healthcheck.Dir) && !w.OfDirectory
-	if isAboutCheck && c.controls(strings.TrimPrefix(string(w.Key), healthcheck.Dir)) {
+	isAboutCheck := w.Key.IsBelow(dirs.Checks) && !w.OfDirectory
+	if isAboutCheck && c.controls(strings.TrimPrefix(string(w.Key), dirs.Checks)) {
 		return c.checkSecrets("writing", w.Key, true)
 	}
 	why = c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
-	if c.enrolled != nil && w.Key.IsBelow(drain.Dir) {
+	if c.enrolled != nil && w.Key.IsBelow(dirs.Drains) {
 		why = fmt.Errorf(`%w; for deploys, use a token from "registry token create --role deployer"`, why)
 	}
 	_, _, isQuestion := drain.ParseQuestion(string(w.Key))
-	if (isAboutCheck || isQuestion && w.Key.IsBelow(drain.Dir)) && len(c.roles) > 0 {
+	if (isAboutCheck || isQuestion && w.Key.IsBelow(dirs.Drains)) && len(c.roles) > 0 {
 		return expectedError{why}
 	}
 	return why

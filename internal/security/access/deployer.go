@@ -8,10 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -52,11 +53,11 @@ func (d deployer) mayWrite(w httpapi.Write) error {
 	}
 	secrets := d.checkSecrets("writing", w.Key, true)
 	switch {
-	case w.Key.Parent() == route.Dir:
+	case w.Key.Parent() == dirs.Routes:
 		return cmp.Or(secrets, d.checkRouteQuestion(w.Key))
-	case w.Key.Parent() == drain.Dir && isInstance(w.Key.Name()):
+	case w.Key.Parent() == dirs.Drains && isInstance(w.Key.Name()):
 		return cmp.Or(secrets, d.checkMachine(w.Key.Name()), d.checkDeparture(w))
-	case w.Key.IsBelow(drain.Dir):
+	case w.Key.IsBelow(dirs.Drains):
 		return cmp.Or(d.checkPatterns(w), d.checkRevoked(w.Key), d.checkDeparture(w))
 	}
 	return d.checkPatterns(w)
@@ -96,7 +97,7 @@ func (d deployer) findsForeignEntry(dir registry.Listing, machine string) bool {
 
 // checkRevoked protects the drain of a revoked host. Without it, a load balancer may hold that host and send it requests.
 func (d deployer) checkRevoked(mark registry.Key) error {
-	entry := registry.Key(strings.TrimPrefix(string(mark), drain.Dir))
+	entry := registry.Key(strings.TrimPrefix(string(mark), dirs.Drains))
 	if d.enrollment.IsRevokedEntry(entry) {
 		return d.deny("the host of %s is revoked", entry)
 	}
@@ -165,10 +166,10 @@ func (d deployer) checkTarget(what, value string) error {
 
 // RestrictPut lets a deployer move a route. It adds the conditions under which the write fails if the route has changed since this check.
 func (c *caller) RestrictPut(key registry.Key, o registry.PutOptions) (registry.PutOptions, error) {
-	if !c.isDeployer() || !key.IsBelow(route.Dir) {
+	if !c.isDeployer() || !key.IsBelow(dirs.Routes) {
 		return o, errors.ErrUnsupported
 	}
-	e := route.ParseEntry(strings.TrimPrefix(string(key), route.Dir+"/"), o.Value)
+	e := route.ParseEntry(strings.TrimPrefix(string(key), dirs.Routes+"/"), o.Value)
 	if e.FromHost || e.Fault.Reason == route.InvalidName {
 		return o, errors.ErrUnsupported
 	}

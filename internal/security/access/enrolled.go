@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"strings"
 
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/pool"
 	"rollcall/registry"
 )
 
@@ -84,7 +84,7 @@ func (r *rule) checkService() error {
 		return nil
 	case r.Enrolled != pki.Host:
 		return errors.New("service is only for enrolled: host")
-	case !config.IsServiceName(*r.Service):
+	case !pool.IsServiceName(*r.Service):
 		return fmt.Errorf("invalid service %q: must be the name of one service, such as web", *r.Service)
 	}
 	return nil

@@ -4,11 +4,10 @@ import (
 	"path"
 	"strings"
 
-	"rollcall/internal/fleet/healthcheck"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -37,8 +36,8 @@ func (c *caller) checkHooks(w httpapi.Write) error {
 
 // checkSync protects the entry, the drain and the health check of a joined host. Its name may look like POD.NAMESPACE.
 func (c *caller) checkSync(w httpapi.Write) error {
-	entry := strings.TrimPrefix(string(w.Key), drain.Dir)
-	entry = strings.TrimPrefix(entry, healthcheck.Dir)
+	entry := strings.TrimPrefix(string(w.Key), dirs.Drains)
+	entry = strings.TrimPrefix(entry, dirs.Checks)
 	if c.enrollment.IsHostEntry(registry.Key(entry)) {
 		return c.refusal("writing "+string(w.Key)+", which belongs to a joined host,", "the role "+roleAdmin)
 	}

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )

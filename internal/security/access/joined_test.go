@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )

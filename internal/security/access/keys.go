@@ -22,10 +22,10 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/notify"
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/text"
-	"rollcall/lbsync/follow"
 )
 
 // newIssuer returns an issuer with the keys that were kept in a directory.
@@ -240,7 +240,7 @@ func (i *issuer) has(key string, now time.Time) bool {
 func (i *issuer) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
 	keys, next := i.known(id)
 	if len(keys) == 0 && next != nil {
-		follow.Wake(i.ask)
+		notify.Wake(i.ask)
 		select {
 		case <-next:
 		case <-time.After(keysWait):

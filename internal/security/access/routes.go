@@ -6,11 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -21,7 +19,7 @@ const maxHostRoutes = 10000
 // reaches reports whether a pattern counts for a key. One for routes, settings or certificates must name their directory:
 // /*/{instance} is meant for entries.
 func (p writeRule) reaches(key registry.Key) bool {
-	for _, dir := range []registry.Key{route.Dir, setting.Dir, https.Dir} {
+	for _, dir := range []registry.Key{dirs.Routes, dirs.Settings, dirs.HTTPS} {
 		if key == dir || key.IsBelow(dir) {
 			return strings.HasPrefix(p.pattern, string(dir)+"/")
 		}
@@ -31,7 +29,7 @@ func (p writeRule) reaches(key registry.Key) bool {
 
 // servicePattern returns the name of the service whose entries a key pattern matches. Below /services, its entries may have subdirectories.
 func servicePattern(pattern string) string {
-	if rest, isBelow := strings.CutPrefix(path.Dir(pattern), config.ServicesDir+"/"); isBelow {
+	if rest, isBelow := strings.CutPrefix(path.Dir(pattern), dirs.Services+"/"); isBelow {
 		service, _, _ := strings.Cut(rest, "/")
 		return service
 	}
@@ -40,7 +38,7 @@ func servicePattern(pattern string) string {
 
 // mayClaim decides on a write below [route.HostsDir] that no key pattern allows.
 func (c *caller) mayClaim(w httpapi.Write) error {
-	e := route.ParseEntry(strings.TrimPrefix(string(w.Key), route.Dir+"/"), w.Value)
+	e := route.ParseEntry(strings.TrimPrefix(string(w.Key), dirs.Routes+"/"), w.Value)
 	_, isWildcard := e.Name.Parent()
 	isOwn := func(pattern string) bool {
 		matches, err := path.Match(pattern, w.Value)

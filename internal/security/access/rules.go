@@ -12,7 +12,8 @@ import (
 	"strings"
 
 	"rollcall/internal/base/yamlfile"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 
@@ -28,7 +29,7 @@ const (
 const instanceVariable = "{instance}"
 
 // reportKeys are where lbsync writes its reports by default: its name, a dot and 8 hexadecimal digits.
-var reportKeys = []string{"/_lbsync/*/" + instanceVariable + ".????????"}
+var reportKeys = []string{dirs.Reports + "/*/" + instanceVariable + ".????????"}
 
 // rulesFile is the content of the rules file.
 type rulesFile struct {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 

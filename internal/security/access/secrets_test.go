@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/server/direct"
 	"rollcall/registry"
 	"rollcall/registry/client"

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"rollcall/internal/fleet/setting"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/setting"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -23,7 +23,7 @@ rules:
 `, hashOf("web"), hashOf("lb"), hashOf("ci"), hashOf("ops")))
 	sticky := setting.Key("web", setting.Sticky)
 	for _, token := range []string{"web", "lb", "ci"} {
-		for _, key := range []string{setting.Dir, setting.ServiceDir("web"), sticky, setting.QuestionKey("web", "1a")} {
+		for _, key := range []string{dirs.Settings, setting.ServiceDir("web"), sticky, setting.QuestionKey("web", "1a")} {
 			s.want(401, "", token, "PUT /v2/keys"+key, "value=none")
 			s.want(401, "", token, "PUT /v2/keys"+key, "refresh=true&ttl=1")
 			s.want(401, "", token, "POST /v2/keys"+key, "value=none")
@@ -41,13 +41,13 @@ rules:
 func TestJoinedBalancerReadsAndReportsSettings(t *testing.T) {
 	t.Parallel()
 	c := joinedCaller(t, "", pki.Identity{Role: pki.Balancer, Name: "lb1"})
-	if err := c.MayRead(setting.Dir, true); err != nil {
+	if err := c.MayRead(dirs.Settings, true); err != nil {
 		t.Error(err)
 	}
 	for key, want := range map[string]bool{
-		setting.Report{Name: "lb1"}.Key(config.DefaultReport): true,
-		setting.Report{Name: "lb2"}.Key(config.DefaultReport): false,
-		setting.Key("web", setting.Sticky):                    false,
+		setting.Report{Name: "lb1"}.Key(dirs.Reports): true,
+		setting.Report{Name: "lb2"}.Key(dirs.Reports): false,
+		setting.Key("web", setting.Sticky):            false,
 	} {
 		if err := c.MayWrite(httpapi.Write{Key: registry.Key(key)}); (err == nil) != want {
 			t.Errorf("%s: %v", key, err)

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"slices"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
 )
 
 func (r *rule) checkHTTPSKeys() error {
@@ -37,5 +37,5 @@ func (c *Control) MayOpenSiteKeys(r *http.Request) error {
 	if !isJoinedBalancer && !who.getsHTTPSKeys {
 		return who.refusal("reading a private key", "the certificate of a joined load balancer, or a rule with https_keys: true")
 	}
-	return who.MayRead(https.Dir, true)
+	return who.MayRead(dirs.HTTPS, true)
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 func TestOnlyTheExplicitGrantOpensKeysForAToken(t *testing.T) {

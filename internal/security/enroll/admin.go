@@ -11,7 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -25,8 +26,8 @@ var ErrNoCA = errors.New(`this cluster has no CA: it was not set up with "regist
 // Admin lists and changes tokens and machines through the keys API.
 type Admin struct{ Client *client.Client }
 
-// Validate returns what is wrong with a token that is to be created.
-func (t *Token) Validate() error {
+// CheckToken returns what is wrong with a token that is to be created.
+func CheckToken(t inventory.Token) error {
 	switch {
 	case !t.Role.IsValid() || t.Role == pki.Forget:
 		return fmt.Errorf("invalid --role %q: must be node, host, balancer, sync, reader, deployer or admin", t.Role)
@@ -43,9 +44,9 @@ func (t *Token) Validate() error {
 }
 
 // CreateToken stores a token with the role, services and description of t, and returns its record and its secret.
-func (a Admin) CreateToken(ctx context.Context, t Token, ttl time.Duration) (Token, Secret, error) {
+func (a Admin) CreateToken(ctx context.Context, t inventory.Token, ttl time.Duration) (inventory.Token, Secret, error) {
 	pin, err := a.pin(ctx)
-	if err = cmp.Or(t.Validate(), err); err != nil {
+	if err = cmp.Or(CheckToken(t), err); err != nil {
 		return t, Secret{}, err
 	}
 	secret := newSecret(t.Role, pin)
@@ -67,14 +68,14 @@ func (a Admin) CreateToken(ctx context.Context, t Token, ttl time.Duration) (Tok
 
 // A TokenState is a token in a list.
 type TokenState struct {
-	Token
+	inventory.Token
 	// State is "valid", "used" or "expired".
 	State string `json:"state"`
 }
 
 // Tokens returns all tokens, the oldest first.
 func (a Admin) Tokens(ctx context.Context) ([]TokenState, error) {
-	tokens, err1 := list[Token](ctx, a, tokensDir)
+	tokens, err1 := list[inventory.Token](ctx, a, tokensDir)
 	used, err2 := a.names(ctx, usedDir)
 	all := []TokenState{}
 	for _, t := range tokens {
@@ -112,27 +113,9 @@ func (a Admin) RevokeToken(ctx context.Context, id string) (string, error) {
 // ErrNotFound means that there is no such token or machine, or no longer.
 var ErrNotFound = errors.New("is unknown or already revoked")
 
-// A MachineState is a machine in a list.
-type MachineState struct {
-	Machine
-	// State is "online", "offline" or "revoked".
-	State string `json:"state"`
-	// IsLockedOut is true for an offline machine that runs, and is refused because its certificate has expired.
-	IsLockedOut bool `json:"locked_out,omitempty"`
-	// Version is the one that an online machine runs, or [EarlierVersion]; empty for unknown.
-	Version string `json:"version,omitempty"`
-}
-
-// The states of a machine.
-const (
-	Online  = "online"
-	Offline = "offline"
-	Revoked = "revoked"
-)
-
 // Machines returns all machines, by role and name.
-func (a Admin) Machines(ctx context.Context) ([]MachineState, error) {
-	machines, err := list[Machine](ctx, a, machinesDir)
+func (a Admin) Machines(ctx context.Context) ([]inventory.MachineState, error) {
+	machines, err := list[inventory.Machine](ctx, a, machinesDir)
 	if err != nil {
 		return nil, err
 	}
@@ -149,8 +132,8 @@ func (a Admin) Machines(ctx context.Context) ([]MachineState, error) {
 // HostAt returns the name of the one online host that has an address on any of its interfaces, or nothing.
 func (a Admin) HostAt(ctx context.Context, ip netip.Addr) (string, error) {
 	all, err := a.Machines(ctx)
-	all = slices.DeleteFunc(all, func(m MachineState) bool {
-		return m.Role != pki.Host || m.State != Online || !slices.Contains(m.Interfaces, ip)
+	all = slices.DeleteFunc(all, func(m inventory.MachineState) bool {
+		return m.Role != pki.Host || m.State != inventory.Online || !slices.Contains(m.Interfaces, ip)
 	})
 	if len(all) != 1 {
 		return "", err
@@ -193,7 +176,7 @@ func (a Admin) names(ctx context.Context, dir registry.Key) (map[string]bool, er
 }
 
 // list returns the valid records of a directory.
-func list[T Token | Machine](ctx context.Context, a Admin, dir registry.Key) ([]T, error) {
+func list[T inventory.Token | inventory.Machine](ctx context.Context, a Admin, dir registry.Key) ([]T, error) {
 	entries, err := a.entries(ctx, dir)
 	var all []T
 	for _, e := range entries {
@@ -205,7 +188,7 @@ func list[T Token | Machine](ctx context.Context, a Admin, dir registry.Key) ([]
 	return all, err
 }
 
-func set[T Token | revocation](ctx context.Context, c *client.Client, key registry.Key, record T) error {
+func set[T inventory.Token | revocation](ctx context.Context, c *client.Client, key registry.Key, record T) error {
 	value, err := json.Marshal(record)
 	if err == nil {
 		_, err = c.Set(ctx, string(key), string(value), client.SetOptions{})

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/ownaddr"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 	"rollcall/registry/client"
 )
 

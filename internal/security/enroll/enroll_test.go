@@ -17,9 +17,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/server/direct"
-	"rollcall/lbsync/drain"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -61,7 +62,7 @@ func newTestNode(t *testing.T, ca *pki.CA) *testNode {
 
 func (n *testNode) token(role pki.Role, reusable bool, services ...string) Secret {
 	n.t.Helper()
-	_, secret, err := n.admin.CreateToken(n.t.Context(), Token{Role: role, Reusable: reusable, Services: services}, time.Hour)
+	_, secret, err := n.admin.CreateToken(n.t.Context(), inventory.Token{Role: role, Reusable: reusable, Services: services}, time.Hour)
 	if err != nil {
 		n.t.Fatal(err)
 	}

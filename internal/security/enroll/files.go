@@ -15,7 +15,7 @@ import (
 
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 // ReadCert returns the first certificate in a file.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 func TestRetiredNodesComeLast(t *testing.T) {

@@ -12,8 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/registry/httpapi"
 )
@@ -130,11 +131,11 @@ func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time
 
 // An admission is a join that has passed all checks.
 type admission struct {
-	token    Token
-	machine  Machine
+	token    inventory.Token
+	machine  inventory.Machine
 	csr      *x509.CertificateRequest
-	service  string    // that of a load balancer
-	replaces []Machine // offline machines with the same name
+	service  string              // that of a load balancer
+	replaces []inventory.Machine // offline machines with the same name
 }
 
 // join admits a machine. Repeating it with the same key has the same result.
@@ -194,13 +195,16 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 	id := req.identity(a.token)
 	id.ID = pki.Fingerprint(a.csr.RawSubjectPublicKeyInfo)
 	from = sourceOf(id, from)
-	known, isKnown := read[Machine](s.ledger, machineKey(id))
+	known, isKnown := read[inventory.Machine](s.ledger, machineKey(id))
 	if err := cmp.Or(s.checkToken(a.token, id), s.checkEntry(id, known, from)); err != nil {
 		return nil, err
 	}
-	a.machine = Machine{Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources, Interfaces: known.Interfaces}
-	a.machine.IsAutoscaled = a.token.scalesBalancers()
-	a.machine.noteSource(from)
+	a.machine = inventory.Machine{
+		Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources,
+		Interfaces: known.Interfaces,
+	}
+	a.machine.IsAutoscaled = scalesBalancers(a.token)
+	noteSource(&a.machine, from)
 	if isKnown {
 		a.machine.Joined = known.Joined
 	}
@@ -217,7 +221,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 }
 
 // checkToken returns why a valid token does not admit this machine.
-func (s *Service) checkToken(t Token, id pki.Identity) error {
+func (s *Service) checkToken(t inventory.Token, id pki.Identity) error {
 	if id.Role == pki.Host && !slices.Contains(t.Services, id.Services[0]) {
 		return refuse(CodeService, "token %s is for the services %s, not %.80q", t.ID, strings.Join(t.Services, ", "), id.Services[0])
 	}
@@ -235,7 +239,7 @@ func (s *Service) checkToken(t Token, id pki.Identity) error {
 }
 
 // checkEntry protects the entries of a host that has registered without joining, or whose agent is restarting. That host itself may join.
-func (s *Service) checkEntry(id pki.Identity, known Machine, from netip.Addr) error {
+func (s *Service) checkEntry(id pki.Identity, known inventory.Machine, from netip.Addr) error {
 	for _, service := range id.Services {
 		if slices.Contains(known.Services, service) {
 			continue
@@ -251,11 +255,11 @@ func (s *Service) checkEntry(id pki.Identity, known Machine, from netip.Addr) er
 }
 
 // claimName returns the machines that lose their name to this one. They are offline, and the token covers all their services.
-func (s *Service) claimName(t Token, id pki.Identity, isKnown bool) ([]Machine, error) {
+func (s *Service) claimName(t inventory.Token, id pki.Identity, isKnown bool) ([]inventory.Machine, error) {
 	if id.Role == pki.Node && !isKnown && slices.ContainsFunc(s.opts.Members(), func(m Member) bool { return m.Name == id.Name && !m.Missing }) {
 		return nil, refuse(CodeNameTaken, "a running node is named %s; stop it, or choose another --name", id.Name)
 	}
-	others := slices.DeleteFunc(s.ledger.machines(machinePrefix(id.Role, id.Name)), func(m Machine) bool {
+	others := slices.DeleteFunc(s.ledger.machines(machinePrefix(id.Role, id.Name)), func(m inventory.Machine) bool {
 		return m.ID == id.ID || s.ledger.checkRevoked(m.Identity) != nil
 	})
 	for _, m := range others {

@@ -5,12 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 
 // HooksDir holds the leases of pod syncs, and the ports that their Services use.
-const HooksDir = "/_hooks/"
+const HooksDir = dirs.Hooks + "/"
 
 // SyncLeaseDir returns the directory of the leases of joined pod syncs, with a slash at its end. Only those with the same services
 // share it, so none can stop the sync of a service that it may not write. The services must be sorted.
@@ -49,7 +51,7 @@ func (s *Service) IsOfflineBalancer(name string) bool {
 
 // narrowedTo returns the token as it counts for a holder that asks for a role. The reusable token of load balancers also admits what
 // forgets them, which can do less.
-func (t Token) narrowedTo(role pki.Role) Token {
+func narrowedTo(t inventory.Token, role pki.Role) inventory.Token {
 	if role == pki.Forget && t.Role == pki.Balancer && t.Reusable {
 		t.Role = pki.Forget
 		t.Services = nil

@@ -6,29 +6,20 @@ import (
 	"slices"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 
-// An Inventory is what has joined a cluster, and what can. It is empty for a cluster without a CA.
-type Inventory struct {
-	Machines []MachineState
-	Tokens   []Token
-	// DefaultService gets the requests that match no route; empty for unknown.
-	DefaultService string
-	// DefaultHadHosts is true if a node has ever seen an entry there.
-	DefaultHadHosts bool
-}
-
 // Inventory reads it through the keys API. It leaves the tokens out if the caller may not read them.
-func (a Admin) Inventory(ctx context.Context) (all Inventory, err error) {
+func (a Admin) Inventory(ctx context.Context) (all inventory.Inventory, err error) {
 	all.Machines, err = a.Machines(ctx)
 	if err != nil {
-		return Inventory{}, err
+		return inventory.Inventory{}, err
 	}
 	tokens, err := a.Tokens(ctx)
 	if err != nil && !snapshot.IsDenied(err) {
-		return Inventory{}, err
+		return inventory.Inventory{}, err
 	}
 	for _, t := range tokens {
 		all.Tokens = append(all.Tokens, t.Token)
@@ -44,7 +35,7 @@ func (a Admin) Inventory(ctx context.Context) (all Inventory, err error) {
 }
 
 // Inventory reads it from the node's store.
-func (s *Service) Inventory() Inventory {
+func (s *Service) Inventory() inventory.Inventory {
 	l := s.ledger
 	service, _ := l.value(serviceKey)
 	_, hadHosts := l.value(hadHostsKey)
@@ -53,7 +44,7 @@ func (s *Service) Inventory() Inventory {
 		online[lease.Key.Name()] = lease.Value
 	}
 	marks := machineMarks{online: online, revoked: l.names(revokedDir), expired: l.names(expiredDir)}
-	return Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service, DefaultHadHosts: hadHosts}
+	return inventory.Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service, DefaultHadHosts: hadHosts}
 }
 
 // noteFirstHost records that the default service has had a host. From then on, it is an outage if it has none.
@@ -78,17 +69,17 @@ type machineMarks struct {
 	revoked, expired map[string]bool
 }
 
-func (marks machineMarks) states(machines []Machine) []MachineState {
-	all := make([]MachineState, len(machines))
+func (marks machineMarks) states(machines []inventory.Machine) []inventory.MachineState {
+	all := make([]inventory.MachineState, len(machines))
 	for i, m := range machines {
 		_, isOnline := marks.online[m.ID]
 		switch {
 		case marks.revoked[m.ID]:
-			all[i] = MachineState{Machine: m, State: Revoked}
+			all[i] = inventory.MachineState{Machine: m, State: inventory.Revoked}
 		case isOnline:
-			all[i] = MachineState{Machine: m, State: Online}
+			all[i] = inventory.MachineState{Machine: m, State: inventory.Online}
 		default:
-			all[i] = MachineState{Machine: m, State: Offline, IsLockedOut: marks.expired[m.ID]}
+			all[i] = inventory.MachineState{Machine: m, State: inventory.Offline, IsLockedOut: marks.expired[m.ID]}
 		}
 	}
 	addVersions(all, marks.online)
@@ -96,29 +87,30 @@ func (marks machineMarks) states(machines []Machine) []MachineState {
 }
 
 // scalesBalancers reports whether a token is for a launch template of load balancers.
-func (t Token) scalesBalancers() bool {
-	return t.Role == pki.Balancer && t.Reusable && t.Description != InitDescription
+func scalesBalancers(t inventory.Token) bool {
+	return t.Role == pki.Balancer && t.Reusable && t.Description != inventory.InitDescription
 }
 
 // isAutoscaled also looks at the token, because an older node does not write that into the machine's record.
-func (l ledger) isAutoscaled(m Machine) bool {
+func (l ledger) isAutoscaled(m inventory.Machine) bool {
 	if m.IsAutoscaled || m.Role != pki.Balancer || m.Token == "" {
 		return m.IsAutoscaled
 	}
-	t, _ := read[Token](l, tokensDir.Child(m.Token))
-	return t.scalesBalancers()
+	t, _ := read[inventory.Token](l, tokensDir.Child(m.Token))
+	return scalesBalancers(t)
 }
 
 // IsStaticBalancer reports whether a load balancer has joined, and is neither autoscaled nor revoked.
 func (s *Service) IsStaticBalancer(name string) bool {
-	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Balancer, name)), func(m Machine) bool {
+	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Balancer, name)), func(m inventory.Machine) bool {
 		return s.ledger.checkRevoked(m.Identity) == nil && !s.ledger.isAutoscaled(m)
 	})
 }
 
 // IsOnlineBalancer reports whether a load balancer has lately shown a valid certificate.
 func (s *Service) IsOnlineBalancer(name string) bool {
-	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Balancer, name)), func(m Machine) bool { return s.ledger.isOnline(m.ID) })
+	return slices.ContainsFunc(s.ledger.machines(machinePrefix(pki.Balancer, name)),
+		func(m inventory.Machine) bool { return s.ledger.isOnline(m.ID) })
 }
 
 // ForgetNode records that an operator no longer expects a node. Its next check-in undoes that.

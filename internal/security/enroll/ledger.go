@@ -9,8 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/pool"
 	"rollcall/registry"
 )
 
@@ -43,13 +44,13 @@ func (l ledger) listOf(dir registry.Key, host string) (own []registry.Listing) {
 }
 
 // read returns the record under a key, and whether there is a valid one.
-func read[T Token | Machine | revocation](l ledger, key registry.Key) (record T, ok bool) {
+func read[T inventory.Token | inventory.Machine | revocation](l ledger, key registry.Key) (record T, ok bool) {
 	value, ok := l.value(key)
 	return record, ok && json.Unmarshal([]byte(value), &record) == nil
 }
 
 // readAll returns the valid records of a directory whose keys' names begin with a prefix.
-func readAll[T Token | Machine](l ledger, dir registry.Key, prefix string) (all []T) {
+func readAll[T inventory.Token | inventory.Machine](l ledger, dir registry.Key, prefix string) (all []T) {
 	for _, entry := range l.list(dir) {
 		var record T
 		if strings.HasPrefix(entry.Key.Name(), prefix) && json.Unmarshal([]byte(entry.Value), &record) == nil {
@@ -59,7 +60,7 @@ func readAll[T Token | Machine](l ledger, dir registry.Key, prefix string) (all 
 	return all
 }
 
-func write[T Machine | revocation](l ledger, key registry.Key, record T) error {
+func write[T inventory.Machine | revocation](l ledger, key registry.Key, record T) error {
 	value, err := json.Marshal(record)
 	if err != nil {
 		return err
@@ -93,9 +94,9 @@ func (l ledger) remove(key registry.Key) error {
 }
 
 // token returns the record of a token that is valid now.
-func (l ledger) token(s Secret, now time.Time) (Token, error) {
-	t, ok := read[Token](l, tokensDir.Child(s.ID))
-	t = t.narrowedTo(s.Role)
+func (l ledger) token(s Secret, now time.Time) (inventory.Token, error) {
+	t, ok := read[inventory.Token](l, tokensDir.Child(s.ID))
+	t = narrowedTo(t, s.Role)
 	switch {
 	case !ok || subtle.ConstantTimeCompare([]byte(t.Hash), []byte(s.hash())) != 1:
 		return t, refuse(CodeUnknownToken, `token %s is unknown or revoked; create one with "registry token create"`, s.ID)
@@ -111,9 +112,9 @@ func (l ledger) token(s Secret, now time.Time) (Token, error) {
 }
 
 // tokens returns all records of tokens, the oldest first.
-func (l ledger) tokens() []Token {
-	all := readAll[Token](l, tokensDir, "")
-	slices.SortFunc(all, func(a, b Token) int { return a.Created.Compare(b.Created) })
+func (l ledger) tokens() []inventory.Token {
+	all := readAll[inventory.Token](l, tokensDir, "")
+	slices.SortFunc(all, func(a, b inventory.Token) int { return a.Created.Compare(b.Created) })
 	return all
 }
 
@@ -139,7 +140,7 @@ func (l ledger) checkRevokedName(id pki.Identity) error {
 	if !revoked || id.Issued.IsZero() || id.Issued.After(r.At) {
 		return nil
 	}
-	if m, _ := read[Machine](l, machineKey(id)); m.Token != "" {
+	if m, _ := read[inventory.Machine](l, machineKey(id)); m.Token != "" {
 		return nil
 	}
 	return refuse(CodeRevoked, `%s %s was revoked at %s; run "registry join" with a new token`, id.Role, id.Name, stamp(r.At))
@@ -169,10 +170,12 @@ func (l ledger) setOnline(id string) error {
 }
 
 // machines returns those whose key's name begins with a prefix.
-func (l ledger) machines(prefix string) []Machine { return readAll[Machine](l, machinesDir, prefix) }
+func (l ledger) machines(prefix string) []inventory.Machine {
+	return readAll[inventory.Machine](l, machinesDir, prefix)
+}
 
 // replace revokes a machine whose name goes to another one.
-func (l ledger) replace(old Machine, now time.Time, lifetime time.Duration) error {
+func (l ledger) replace(old inventory.Machine, now time.Time, lifetime time.Duration) error {
 	until := now
 	if old.Expires.After(now) {
 		until = old.Expires
@@ -195,12 +198,12 @@ func (l ledger) defaultServices() (names []string) {
 		return []string{name}
 	}
 	for _, t := range l.tokens() {
-		if t.Description == InitDescription && len(t.Services) > 0 {
+		if t.Description == inventory.InitDescription && len(t.Services) > 0 {
 			return t.Services[:1]
 		}
 	}
 	for _, dir := range l.list(ServicesDir) {
-		if config.IsServiceName(dir.Key.Name()) {
+		if pool.IsServiceName(dir.Key.Name()) {
 			names = append(names, dir.Key.Name())
 		}
 	}
@@ -233,7 +236,7 @@ func (l ledger) setService(name string) error {
 
 // noteService records the service of the first load balancer.
 func (l ledger) noteService(name string) error {
-	if _, exists := l.value(serviceKey); exists || !config.IsServiceName(name) || len(l.machines(string(pki.Balancer)+":")) > 0 {
+	if _, exists := l.value(serviceKey); exists || !pool.IsServiceName(name) || len(l.machines(string(pki.Balancer)+":")) > 0 {
 		return nil
 	}
 	return l.put(serviceKey, name, 0)

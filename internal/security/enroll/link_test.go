@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"

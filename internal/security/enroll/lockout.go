@@ -7,7 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 // noteLockout records that a machine runs, and is refused only because its certificate has expired. The handshake has proved that it has
@@ -26,7 +27,8 @@ func (s *Service) noteLockout(cert *x509.Certificate, from netip.Addr, now time.
 	err := errors.Join(s.ledger.put(expiredDir.Child(id.ID), "", onlineTTL), s.ledger.remove(onlineDir.Child(id.ID)))
 	if _, isKnown := s.ledger.value(machineKey(id)); !isKnown { // A record ends with its certificate.
 		from = sourceOf(id, from)
-		err = errors.Join(err, write(s.ledger, machineKey(id), Machine{Identity: id, Address: from.String(), Joined: now, Expires: cert.NotAfter}))
+		err = errors.Join(err,
+			write(s.ledger, machineKey(id), inventory.Machine{Identity: id, Address: from.String(), Joined: now, Expires: cert.NotAfter}))
 	}
 	return errors.Join(err, s.noteRunning(id, true))
 }
@@ -40,7 +42,7 @@ func (s *Service) noteRunning(id pki.Identity, isLockedOut bool) error {
 
 // isSuperseded reports whether a machine with the same name is online with a valid certificate.
 func (l ledger) isSuperseded(id pki.Identity, now time.Time) bool {
-	return slices.ContainsFunc(l.machines(machinePrefix(id.Role, id.Name)), func(m Machine) bool {
+	return slices.ContainsFunc(l.machines(machinePrefix(id.Role, id.Name)), func(m inventory.Machine) bool {
 		return l.isOnline(m.ID) && m.Expires.After(now)
 	})
 }

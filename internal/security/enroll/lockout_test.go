@@ -5,7 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 func (n *testNode) lockedOut() (names []string) {
@@ -59,7 +60,8 @@ func TestLockout(t *testing.T) {
 
 func TestStaticBalancers(t *testing.T) {
 	n := newTestNode(t, newCA())
-	_, ofInit, err := n.admin.CreateToken(t.Context(), Token{Role: pki.Balancer, Reusable: true, Description: InitDescription}, time.Hour)
+	_, ofInit, err := n.admin.CreateToken(t.Context(),
+		inventory.Token{Role: pki.Balancer, Reusable: true, Description: inventory.InitDescription}, time.Hour)
 	must("", err)
 	n.joins(request(ofInit, "first", ""))
 	n.joins(request(n.token(pki.Balancer, false), "single", ""))
@@ -81,7 +83,7 @@ func TestDefaultServiceRemembersHosts(t *testing.T) {
 		must("", n.ledger.put(EntryKey(service, "pod"), "10.0.0.9:80", 0))
 		n.ledger.noteFirstHost()
 		must("", n.ledger.remove(EntryKey(service, "pod")))
-		for _, got := range []Inventory{n.Inventory(), must(n.admin.Inventory(t.Context()))} {
+		for _, got := range []inventory.Inventory{n.Inventory(), must(n.admin.Inventory(t.Context()))} {
 			if got.DefaultService != "web" || got.DefaultHadHosts != (service == "web") {
 				t.Errorf("after a host of %s: %+v", service, got)
 			}

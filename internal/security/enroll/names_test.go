@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 
@@ -41,8 +41,8 @@ func TestServiceDir(t *testing.T) {
 			}
 		}
 		lb := reports.Member{Name: "lb", ID: "0a1b2c3d", Config: "pools.cfg", Prefixes: c.followed}
-		must("", n.ledger.put(registry.Key(reports.MemberDir(config.DefaultReport)).Child(lb.Label()), lb.Text(), 0))
-		r := snapshot.Source{Client: n.admin.Client, Reports: config.DefaultReport}
+		must("", n.ledger.put(registry.Key(reports.MemberDir(dirs.Reports)).Child(lb.Label()), lb.Text(), 0))
+		r := snapshot.Source{Client: n.admin.Client, Reports: dirs.Reports}
 		if got, dir := must(ServiceDir(t.Context(), r, "web")), must(ServiceDir(t.Context(), r, "/web")); got != c.want || dir != "/web" {
 			t.Errorf("%s: web is %s, want %s; /web is %s", name, got, c.want, dir)
 		}

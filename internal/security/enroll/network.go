@@ -11,8 +11,9 @@ import (
 
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry/client"
 )
 
@@ -112,7 +113,7 @@ func globalIPs(addresses []string) (all []netip.Addr) {
 
 // noteSource records where a request of a host came from, and reports whether that is new. It replaces an address of the same kind that the host no
 // longer has, which may be another machine's by now.
-func (m *Machine) noteSource(from netip.Addr) bool {
+func noteSource(m *inventory.Machine, from netip.Addr) bool {
 	if m.Role != pki.Host || !from.IsGlobalUnicast() || slices.Contains(m.Sources, from) {
 		return false
 	}
@@ -126,7 +127,7 @@ func (m *Machine) noteSource(from netip.Addr) bool {
 func (s *Service) noteInterfaces(id pki.Identity, addresses []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m, _ := read[Machine](s.ledger, machineKey(id))
+	m, _ := read[inventory.Machine](s.ledger, machineKey(id))
 	if m.Role != pki.Host {
 		return
 	}
@@ -136,7 +137,7 @@ func (s *Service) noteInterfaces(id pki.Identity, addresses []netip.Addr) {
 	for _, service := range m.Services {
 		value, _ := s.ledger.value(EntryKey(service, m.Name))
 		if server, err := hoststate.Parse(value); err == nil && slices.Contains(addresses, server.Addr.Addr()) {
-			hasChanged = m.noteSource(server.Addr.Addr()) || hasChanged
+			hasChanged = noteSource(&m, server.Addr.Addr()) || hasChanged
 		}
 	}
 	if hasChanged {
@@ -146,7 +147,7 @@ func (s *Service) noteInterfaces(id pki.Identity, addresses []netip.Addr) {
 
 // HasSource reports whether a host has joined or checked in from an address. A node that it reaches by another network sees another one.
 func (s *Service) HasSource(id pki.Identity, ip netip.Addr) bool {
-	m, _ := read[Machine](s.ledger, machineKey(id))
+	m, _ := read[inventory.Machine](s.ledger, machineKey(id))
 	return slices.Contains(m.Sources, ip)
 }
 

@@ -6,7 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 func TestNetworkPrefers(t *testing.T) {
@@ -38,10 +39,10 @@ func TestNetworkKeepsOrderOfZones(t *testing.T) {
 
 // A host loses the right to an address when it has moved within that network.
 func TestSources(t *testing.T) {
-	m := Machine{Identity: pki.Identity{Role: pki.Host}}
+	m := inventory.Machine{Identity: pki.Identity{Role: pki.Host}}
 	seen := globalIPs([]string{"10.0.0.4", "203.0.113.4", "10.0.0.5"})
 	for _, ip := range seen {
-		m.noteSource(ip)
+		noteSource(&m, ip)
 	}
 	if !slices.Equal(m.Sources, seen[1:]) {
 		t.Error(m.Sources)

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 // The routes of a node that has the CA key. Both take POST.
@@ -162,7 +163,7 @@ type Request struct {
 }
 
 // identity returns who the request is for, without the ID.
-func (r *joinRequest) identity(t Token) pki.Identity {
+func (r *joinRequest) identity(t inventory.Token) pki.Identity {
 	id := pki.Identity{Role: t.Role, Name: r.Name, Declared: globalIPs(r.Declared)}
 	if t.Role == pki.Sync {
 		id.Services = t.Services

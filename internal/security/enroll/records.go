@@ -7,28 +7,28 @@ package enroll
 
 import (
 	"fmt"
-	"net/netip"
 	"path"
 	"regexp"
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/pool"
 	"rollcall/registry"
 )
 
 // Dir is the directory of all records. Only administrators can write there.
-const Dir registry.Key = "/_access"
+const Dir registry.Key = dirs.Access
 
 const (
 	pinKey       = Dir + "/ca"        // the pin of the CA
 	serviceKey   = Dir + "/service"   // the service of the first load balancer
 	hadHostsKey  = Dir + "/had-hosts" // the same, once it has had a host
-	tokensDir    = Dir + "/tokens"    // a [Token] by its ID
+	tokensDir    = Dir + "/tokens"    // a [inventory.Token] by its ID
 	usedDir      = Dir + "/used"      // by the ID of a single-use token: the name of the key of the machine that used it
-	machinesDir  = Dir + "/machines"  // a [Machine] by role, name and ID
+	machinesDir  = Dir + "/machines"  // a [inventory.Machine] by role, name and ID
 	onlineDir    = Dir + "/online"    // a lease by the ID of a machine, with its version
 	expiredDir   = Dir + "/expired"   // a lease by the ID of a machine that shows an expired certificate
 	restoredKey  = Dir + "/restored"  // until when a restore may have lost records
@@ -42,25 +42,6 @@ const (
 	// onlineTTL is how long a machine holds its name after a check-in. It covers one that is missed.
 	onlineTTL = 150 * time.Second
 )
-
-// A Machine is a node, host or load balancer that has joined.
-type Machine struct {
-	pki.Identity
-	Address string    `json:"address,omitempty"` // that it joined or renewed from
-	Token   string    `json:"token,omitempty"`   // the ID of the token that it joined with
-	Joined  time.Time `json:"joined"`
-	Expires time.Time `json:"expires"` // of its latest certificate
-	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
-	Overdue time.Time `json:"overdue,omitzero"`
-	// IsAutoscaled is true for a load balancer that has joined with a token for a launch template, and for a [SelfIssued] node.
-	IsAutoscaled bool `json:"autoscaled,omitempty"`
-	// IsForgotten is true for a node that an operator has removed from the members.
-	IsForgotten bool `json:"forgotten,omitempty"`
-	// Sources are the addresses that nodes have seen a host at, while it has them.
-	Sources []netip.Addr `json:"sources,omitempty"`
-	// Interfaces are the addresses of a host at its latest check-in, by its own account. They give it no rights.
-	Interfaces []netip.Addr `json:"interfaces,omitempty"`
-}
 
 // machinePrefix begins the keys of all machines with one role and name.
 func machinePrefix(role pki.Role, name string) string { return string(role) + ":" + name + ":" }
@@ -94,14 +75,14 @@ func CheckName(what, name string) error {
 
 // CheckService returns an error if load balancers would ignore a service with this name.
 func CheckService(name string) error {
-	if !config.IsServiceName(name) {
+	if !pool.IsServiceName(name) {
 		return fmt.Errorf(`invalid --service %.80q: use up to 63 lower-case letters, digits, "_" and "-", and begin with a letter`, name)
 	}
 	return nil
 }
 
 // ServicesDir has a directory for each service that hosts join.
-const ServicesDir registry.Key = config.ServicesDir
+const ServicesDir registry.Key = dirs.Services
 
 // EntryKey returns where a joined host registers.
 func EntryKey(service, name string) registry.Key { return ServicesDir.Child(service).Child(name) }

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/faults"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/follow"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pki"
 	"rollcall/registry/client"
 )
 
@@ -62,7 +62,7 @@ func (r *Renewer) Use(certs map[client.TLSFiles][]string) {
 	defer r.mu.Unlock()
 	if !maps.EqualFunc(r.certs, certs, slices.Equal) {
 		r.certs = certs
-		follow.Wake(r.wake)
+		notify.Wake(r.wake)
 	}
 }
 
@@ -148,7 +148,7 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 		r.log.InfoContext(ctx, "certificate renewed", "cert", files.Cert, "not_after", stamp(cert.NotAfter))
 	}
 	if len(Endpoints(files.Cert, used)) > len(used) {
-		follow.Wake(r.newNodes)
+		notify.Wake(r.newNodes)
 	}
 	return intervalOf(cert), nil
 }

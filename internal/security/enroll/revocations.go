@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 // RevocationsDir is the directory that [Revocations] are a copy of.

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -23,7 +24,7 @@ import (
 //
 // It also revokes those that the cluster has no record of. If there is no other, that is an error, since a name is more often misspelled
 // than lost. Only for ROLE/NAME, and with a sign that the record is lost, is the result a machine without an ID.
-func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, error) {
+func (a Admin) RevokeMachine(ctx context.Context, name string) ([]inventory.MachineState, error) {
 	roles := []pki.Role{pki.Node, pki.Host, pki.Balancer, pki.Sync, pki.Forget}
 	if role, rest, ok := strings.Cut(name, "/"); ok && pki.Role(role).IsMachine() {
 		roles, name = []pki.Role{pki.Role(role)}, rest
@@ -33,16 +34,16 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, 
 	if err != nil || CheckName("name", name) != nil {
 		return nil, cmp.Or(err, unknown)
 	}
-	found := slices.DeleteFunc(all, func(m MachineState) bool { return m.Name != name || !slices.Contains(roles, m.Role) })
+	found := slices.DeleteFunc(all, func(m inventory.MachineState) bool { return m.Name != name || !slices.Contains(roles, m.Role) })
 	if len(found) == 0 && len(roles) == 1 {
-		found = []MachineState{{Machine: Machine{Identity: pki.Identity{Role: roles[0], Name: name}}}}
+		found = []inventory.MachineState{{Machine: inventory.Machine{Identity: pki.Identity{Role: roles[0], Name: name}}}}
 	}
 	if err := a.checkStopped(ctx, found); err != nil {
 		return nil, err
 	}
 	var keys []registry.Key
 	for i, m := range found {
-		if found[i].State = Revoked; m.ID != "" && m.State != Revoked {
+		if found[i].State = inventory.Revoked; m.ID != "" && m.State != inventory.Revoked {
 			keys = append(keys, revokedDir.Child(m.ID))
 		}
 	}
@@ -64,7 +65,7 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]MachineState, 
 }
 
 // mayExist reports whether a machine has a record or entries, or a restore may have lost both.
-func (a Admin) mayExist(ctx context.Context, m Machine) (bool, error) {
+func (a Admin) mayExist(ctx context.Context, m inventory.Machine) (bool, error) {
 	if m.ID != "" {
 		return true, nil
 	}
@@ -77,8 +78,8 @@ func (a Admin) mayExist(ctx context.Context, m Machine) (bool, error) {
 }
 
 // checkStopped returns an error if one of the machines is a node that runs.
-func (a Admin) checkStopped(ctx context.Context, machines []MachineState) error {
-	i := slices.IndexFunc(machines, func(m MachineState) bool { return m.Role == pki.Node && m.State != Revoked })
+func (a Admin) checkStopped(ctx context.Context, machines []inventory.MachineState) error {
+	i := slices.IndexFunc(machines, func(m inventory.MachineState) bool { return m.Role == pki.Node && m.State != inventory.Revoked })
 	if i < 0 {
 		return nil
 	}
@@ -110,7 +111,7 @@ const (
 )
 
 // takeOutOfService drains revoked machines, and deletes their entries.
-func (a Admin) takeOutOfService(ctx context.Context, machines []MachineState) (err error) {
+func (a Admin) takeOutOfService(ctx context.Context, machines []inventory.MachineState) (err error) {
 	for _, m := range machines {
 		if m.Role == pki.Balancer {
 			err = errors.Join(err, a.forgetShutdown(ctx, m.Name))
@@ -129,7 +130,7 @@ func (a Admin) takeOutOfService(ctx context.Context, machines []MachineState) (e
 
 // forgetShutdown forgets a load balancer that is off. Any other stays a member, because it may still serve.
 func (a Admin) forgetShutdown(ctx context.Context, name string) error {
-	off, err := snapshot.Source{Client: a.Client, Reports: config.DefaultReport}.OffBalancers(ctx)
+	off, err := snapshot.Source{Client: a.Client, Reports: dirs.Reports}.OffBalancers(ctx)
 	if i := slices.IndexFunc(off, func(b snapshot.OffBalancer) bool { return b.Name == name }); i >= 0 {
 		for _, key := range off[i].Keys {
 			err = errors.Join(err, a.remove(ctx, registry.Key(key)))
@@ -140,20 +141,20 @@ func (a Admin) forgetShutdown(ctx context.Context, name string) error {
 
 // entriesOf returns the keys of a host and of its containers, also those that have expired and that a load balancer still holds. Without
 // a record of the host, any service may have them.
-func (a Admin) entriesOf(ctx context.Context, m Machine) (keys []registry.Key, err error) {
+func (a Admin) entriesOf(ctx context.Context, m inventory.Machine) (keys []registry.Key, err error) {
 	add := func(key string) {
 		service := path.Base(path.Dir(key))
-		if MachineOf(key) == m.Name && path.Dir(path.Dir(key)) == config.ServicesDir && (m.ID == "" || slices.Contains(m.Services, service)) {
+		if MachineOf(key) == m.Name && path.Dir(path.Dir(key)) == dirs.Services && (m.ID == "" || slices.Contains(m.Services, service)) {
 			keys = append(keys, registry.Key(key))
 		}
 	}
-	balancers, err := snapshot.Source{Client: a.Client, Reports: config.DefaultReport}.AllBalancers(ctx)
+	balancers, err := snapshot.Source{Client: a.Client, Reports: dirs.Reports}.AllBalancers(ctx)
 	for i := range balancers {
 		for name := range balancers[i].Addresses {
 			add(path.Join(balancers[i].Prefix, name))
 		}
 	}
-	switch all, failure := a.Client.Get(ctx, config.ServicesDir, client.GetOptions{Recursive: true}); {
+	switch all, failure := a.Client.Get(ctx, dirs.Services, client.GetOptions{Recursive: true}); {
 	case failure == nil:
 		for _, dir := range all.Node.Nodes {
 			for _, entry := range dir.Nodes {
@@ -181,7 +182,7 @@ func (a Admin) drainRevoked(ctx context.Context, entry registry.Key) error {
 }
 
 // undrainSuccessor ends the drains that a host has inherited from a revoked one with its name.
-func (l ledger) undrainSuccessor(m Machine) (err error) {
+func (l ledger) undrainSuccessor(m inventory.Machine) (err error) {
 	if m.Role != pki.Host || l.checkRevoked(m.Identity) != nil {
 		return nil //nolint:nilerr // A revoked machine stays drained.
 	}

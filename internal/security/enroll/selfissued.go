@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 // A SelfIssued node has not joined. It has the CA key from an orchestrator, and gets a new key and certificate at each start, so that
@@ -56,9 +57,9 @@ func (s *Service) recordSelfIssued(cert *x509.Certificate, now time.Time) (err e
 			err = errors.Join(err, s.ledger.remove(machineKey(previous.Identity)), s.ledger.remove(onlineDir.Child(previous.ID)))
 		}
 	}
-	if m, _ := read[Machine](s.ledger, machineKey(id)); m.IsAutoscaled {
+	if m, _ := read[inventory.Machine](s.ledger, machineKey(id)); m.IsAutoscaled {
 		return err
 	}
-	own := Machine{Identity: id, Joined: now, Expires: cert.NotAfter, Overdue: overdueAt(cert), IsAutoscaled: true}
+	own := inventory.Machine{Identity: id, Joined: now, Expires: cert.NotAfter, Overdue: overdueAt(cert), IsAutoscaled: true}
 	return errors.Join(err, write(s.ledger, machineKey(id), own))
 }

@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -221,18 +222,18 @@ func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time
 	if err := s.ledger.checkRevoked(id); err != nil {
 		return err
 	}
-	m, known := read[Machine](s.ledger, machineKey(id))
+	m, known := read[inventory.Machine](s.ledger, machineKey(id))
 	if !known && s.mayBeInTransit(used, now) {
 		return s.ledger.setOnline(id.ID)
 	}
 	if !known {
-		m = Machine{Identity: id, Joined: now}
+		m = inventory.Machine{Identity: id, Joined: now}
 	}
 	overdue := overdueAt(cert)
 	if used.NotAfter.Before(m.Expires) { // The machine has failed to save the previous renewal.
 		overdue = overdueAt(used)
 	}
-	hasNewSource := m.noteSource(from)
+	hasNewSource := noteSource(&m, from)
 	isAutoscaled := s.ledger.isAutoscaled(m)
 	if hasNewSource || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) || m.IsForgotten || m.IsAutoscaled != isAutoscaled {
 		m.IsForgotten = false

@@ -9,7 +9,8 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -20,7 +21,7 @@ import (
 // elsewhere, and where that directory is a service already.
 func ServiceDir(ctx context.Context, r snapshot.Source, name string) (string, error) {
 	top := path.Clean("/" + name)
-	if !config.IsServiceName(name) {
+	if !pool.IsServiceName(name) {
 		return top, nil
 	}
 	_, err := Admin{r.Client}.pin(ctx)
@@ -59,7 +60,7 @@ const firstReportTime = 2 * time.Second
 
 // awaitFollowedDirs gives load balancers time for their first reports, if /services is in use.
 func awaitFollowedDirs(ctx context.Context, r snapshot.Source) ([]string, error) {
-	if _, err := r.Client.Get(ctx, config.ServicesDir, client.GetOptions{}); err == nil {
+	if _, err := r.Client.Get(ctx, dirs.Services, client.GetOptions{}); err == nil {
 		sleep.For(ctx, firstReportTime)
 	}
 	return followedDirs(ctx, r)

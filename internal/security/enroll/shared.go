@@ -13,7 +13,7 @@ import (
 
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/sharedurl"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/tlsfiles"
 )
 

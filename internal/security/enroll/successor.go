@@ -3,8 +3,8 @@ package enroll
 import (
 	"time"
 
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 

@@ -7,7 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 // conflictGrace is how long two machines with one name must both be online. A restart, a restore or the loss of a node can keep a dead
@@ -17,7 +18,7 @@ const conflictGrace = 3 * onlineTTL
 // sweep removes the records that no certificate needs any more, and settles conflicts of names.
 func (s *Service) sweep(now time.Time) error {
 	var errs []error
-	holders := map[string][]Machine{}
+	holders := map[string][]inventory.Machine{}
 	for _, m := range s.ledger.machines("") {
 		switch name := machinePrefix(m.Role, m.Name); {
 		case s.ledger.isObsolete(m, now):
@@ -42,7 +43,7 @@ func (s *Service) sweep(now time.Time) error {
 
 // isObsolete reports whether a machine's record can go. The status misses a node or a static load balancer for longer than a short
 // certificate lasts.
-func (l ledger) isObsolete(m Machine, now time.Time) bool {
+func (l ledger) isObsolete(m inventory.Machine, now time.Time) bool {
 	if !now.After(m.Expires) || l.isLockedOut(m.ID) {
 		return false
 	}
@@ -51,7 +52,7 @@ func (l ledger) isObsolete(m Machine, now time.Time) bool {
 }
 
 // settle leaves a name to the machine that joined first. Two nodes can give it to two machines in a network partition.
-func (s *Service) settle(holders map[string][]Machine, now time.Time) (err error) {
+func (s *Service) settle(holders map[string][]inventory.Machine, now time.Time) (err error) {
 	since := s.conflicts
 	s.conflicts = map[string]time.Time{}
 	for name, machines := range holders {
@@ -62,7 +63,7 @@ func (s *Service) settle(holders map[string][]Machine, now time.Time) (err error
 		if now.Sub(s.conflicts[name]) < conflictGrace {
 			continue
 		}
-		slices.SortStableFunc(machines, func(a, b Machine) int { return a.Joined.Compare(b.Joined) })
+		slices.SortStableFunc(machines, func(a, b inventory.Machine) int { return a.Joined.Compare(b.Joined) })
 		for _, m := range machines[1:] {
 			s.opts.Log.Warn("two machines have one name; revoking the one that joined later", "role", m.Role, "name", m.Name, "address", m.Address)
 			err = errors.Join(err, s.ledger.replace(m, now, s.opts.Lifetime))

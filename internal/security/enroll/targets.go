@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 
@@ -134,6 +135,6 @@ func (s *Service) nodeTargets() (all []Target) {
 // isNodeRevoked reports whether a node's name was revoked, and no other node has joined with it since.
 func (l ledger) isNodeRevoked(name string) bool {
 	_, revoked := l.value(revokedNameKey(pki.Node, name))
-	isValid := func(m Machine) bool { return l.checkRevoked(m.Identity) == nil }
+	isValid := func(m inventory.Machine) bool { return l.checkRevoked(m.Identity) == nil }
 	return revoked && !slices.ContainsFunc(l.machines(machinePrefix(pki.Node, name)), isValid)
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 func announcing(role pki.Role, addresses string) checkInRequest {

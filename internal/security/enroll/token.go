@@ -9,25 +9,10 @@ import (
 	"errors"
 	"regexp"
 	"strings"
-	"time"
 
 	"rollcall/internal/base/nodeurl"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
-
-// A Token is the record of a join token, or of an API token if its role is not that of a machine.
-type Token struct {
-	ID   string   `json:"id"`
-	Role pki.Role `json:"role"`
-	// Services are those that a host may join.
-	Services    []string  `json:"services,omitempty"`
-	Reusable    bool      `json:"reusable"`
-	Description string    `json:"description,omitempty"`
-	Created     time.Time `json:"created"`
-	Expires     time.Time `json:"expires"`
-	// Hash is the SHA-256 of the secret. The secret itself is stored nowhere.
-	Hash string `json:"hash,omitempty"`
-}
 
 // A Secret is a token as its holder has it: rc-ROLE-ID-SECRET, then -PIN in a join token, and optionally -PIN-NODES in an API token.
 type Secret struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 func TestAPITokenNamesItsCluster(t *testing.T) {

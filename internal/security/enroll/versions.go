@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"regexp"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 )
 
 // The value of a machine's lease in onlineDir is the version that it runs. So an unchanged version costs no write, and none outlasts a
@@ -42,10 +43,10 @@ func (l ledger) setVersion(id, version string) error {
 }
 
 // addVersions gives the online machines the versions in their leases.
-func addVersions(all []MachineState, leases map[string]string) {
+func addVersions(all []inventory.MachineState, leases map[string]string) {
 	for i, m := range all {
 		version := leases[m.ID]
-		if m.State != Online || version == noVersion {
+		if m.State != inventory.Online || version == noVersion {
 			continue
 		}
 		if version == "" && m.Role == pki.Node { // For the other roles, it only shows that an earlier node has taken the check-in.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 func TestVersionFollowsCheckIns(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 
 	"rollcall/internal/base/yamlfile"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 

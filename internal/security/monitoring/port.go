@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
 )

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 func TestPublicClientsGetOnlyTheProbe(t *testing.T) {

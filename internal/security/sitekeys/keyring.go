@@ -17,8 +17,8 @@ import (
 	"errors"
 	"fmt"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pki"
 )
 
 // ErrForeign means that a key was encrypted with another secret, as after a restore into a new cluster.

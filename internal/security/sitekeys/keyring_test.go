@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
 	"rollcall/internal/security/sitekeys"
 	"rollcall/lbsync/lbtest"
 )

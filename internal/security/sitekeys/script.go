@@ -12,7 +12,7 @@ import (
 
 	"github.com/youmark/pkcs8"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 // A Token is what "rollcall-https init" prints: rc-https-THUMBPRINT.SECRET. It is the password of the keys that the released script reads.

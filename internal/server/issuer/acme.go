@@ -17,7 +17,7 @@ import (
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 // An authority is an ACME server at any URL.

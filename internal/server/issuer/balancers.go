@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/https"
 )
 
 // scriptSyncTime is how long a load balancer with rollcall-https needs to install a certificate.

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/sitekeys"
-	"rollcall/lbsync/config"
 	"rollcall/registry"
 )
 
@@ -116,11 +116,11 @@ func (c *cluster) report(balancer string, s https.Served, names ...https.Name) {
 	for _, name := range names {
 		r.Sites[name] = s
 	}
-	c.set(r.Key(config.DefaultReport), r.Text())
+	c.set(r.Key(dirs.Reports), r.Text())
 }
 
 func (c *cluster) state() *snapshot.HTTPS {
-	return must(snapshot.Source{Store: snapshot.NewStore(c.store, nil), Reports: config.DefaultReport}.ReadHTTPS(c.t.Context(), nil))
+	return must(snapshot.Source{Store: snapshot.NewStore(c.store, nil), Reports: dirs.Reports}.ReadHTTPS(c.t.Context(), nil))
 }
 
 func (c *cluster) account() sitekeys.Account       { return c.keyring.Account(c.state().Account) }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 const (

@@ -18,12 +18,11 @@ import (
 	"golang.org/x/time/rate"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/sitekeys"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 )
 
@@ -89,7 +88,7 @@ func (i *issuer) run(ctx context.Context) {
 	defer i.group.Wait()
 	i.spawn(func() { i.advisor.run(ctx) })
 	for ctx.Err() == nil {
-		_, index := i.get(https.Dir)
+		_, index := i.get(dirs.HTTPS)
 		if index == 0 || !i.IsReady() {
 			i.seen = nil
 			sleep.For(ctx, pollInterval)
@@ -106,9 +105,9 @@ func (i *issuer) run(ctx context.Context) {
 // pass reads the keys, and does or starts all that is due.
 func (i *issuer) pass(ctx context.Context) {
 	defer i.survive()
-	source := snapshot.Source{Store: snapshot.NewStore(i.Store, nil), Reports: config.DefaultReport, Elsewhere: i.Elsewhere()}
-	i.follow(ctx, https.Dir)
-	i.follow(ctx, route.Dir)
+	source := snapshot.Source{Store: snapshot.NewStore(i.Store, nil), Reports: dirs.Reports, Elsewhere: i.Elsewhere()}
+	i.follow(ctx, dirs.HTTPS)
+	i.follow(ctx, dirs.Routes)
 	for _, root := range source.Roots() {
 		i.follow(ctx, https.ReportDir(root))
 		i.follow(ctx, reports.MemberDir(root))

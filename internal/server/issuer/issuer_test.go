@@ -20,12 +20,12 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"golang.org/x/time/rate"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/sitekeys"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 )
 
@@ -358,7 +358,7 @@ func TestClusterOfTheScript(t *testing.T) {
 	simulate(t, 3, func(c *cluster, ca *fakeCA) {
 		first := c.useScript(ca.root)
 		older := reports.Member{ID: "0123abcd", Name: "old", Config: "/haproxy.cfg", Prefixes: []string{"/web"}}
-		c.set(older.Key(config.DefaultReport), older.Text())
+		c.set(older.Key(dirs.Reports), older.Text())
 		c.startAll(ca)
 		time.Sleep(time.Minute)
 		c.expect(ca.orders.Load() == 0 && c.state().Confirmed[shop], "a confirmation and no order")
@@ -372,7 +372,7 @@ func TestClusterOfTheScript(t *testing.T) {
 		c.ask(2*time.Second, https.Request{ID: "1", Replaces: second.ID()})
 		c.expect(c.certificate().Key.Type == https.ScriptKey, "a key for the older load balancer")
 		older.Settings = true
-		c.set(older.Key(config.DefaultReport), older.Text())
+		c.set(older.Key(dirs.Reports), older.Text())
 		c.ask(2*time.Second, https.Request{ID: "2", Replaces: c.certificate().ID()})
 		c.expect(c.certificate().Key.Type == https.SealedKey, "a sealed key")
 	})

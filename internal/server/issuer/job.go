@@ -15,7 +15,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/internal/security/sitekeys"
 )
 

@@ -25,7 +25,7 @@ import (
 	"github.com/letsencrypt/pebble/v2/wfe"
 	"github.com/mholt/acmez/v3/acme"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )

@@ -3,7 +3,7 @@ package issuer
 import (
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 // The values of [https.History.Obstacle].

@@ -10,10 +10,10 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
 )
 
 func onDay(n int) time.Time { return newYear.AddDate(0, 0, n) }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 // facts are all that the schedule knows about one name. Their methods are pure.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/registry"
 )
 

@@ -4,7 +4,7 @@ import (
 	"path"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/registry"
 )
 

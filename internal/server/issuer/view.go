@@ -8,8 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/https"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
 	"rollcall/internal/security/sitekeys"
 )
 
@@ -40,7 +41,7 @@ type inspection struct {
 func (i *issuer) read(ctx context.Context, source snapshot.Source) *view {
 	previous := i.view.Load()
 	v := &view{now: i.ca.now(), files: map[string]snapshot.File{}, holds: map[string]https.Order{}}
-	files, _ := source.List(ctx, https.Dir)
+	files, _ := source.List(ctx, dirs.HTTPS)
 	for _, f := range files {
 		v.files[f.Key] = f
 	}

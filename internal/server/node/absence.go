@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 
@@ -41,7 +41,7 @@ func (n *Node) noteAbsences(ctx context.Context) {
 				n.noteAbsence(key, r.Absence)
 			}
 		}
-		for _, file := range n.list(registry.Key(reports.AbsenceDir(config.DefaultReport))) {
+		for _, file := range n.list(registry.Key(reports.AbsenceDir(dirs.Reports))) {
 			if _, isBack := now[file.Key]; isBack {
 				_, _ = n.store.Delete(file.Key, registry.DeleteOptions{}) // Another node may have been faster.
 			}
@@ -56,7 +56,7 @@ func (n *Node) noteAbsences(ctx context.Context) {
 // decodeReports returns who has written each report, by its text; nil for any other text. Few have changed since the previous call.
 func (n *Node) decodeReports(previous map[string]*reporter) map[string]*reporter {
 	all := make(map[string]*reporter, len(previous))
-	for _, dir := range n.list(config.DefaultReport) {
+	for _, dir := range n.list(dirs.Reports) {
 		for _, file := range dir.Entries {
 			r, known := previous[file.Value]
 			if !known {
@@ -74,7 +74,7 @@ func reporterOf(text string) *reporter {
 		return nil
 	}
 	a := reports.Absence{Name: report.Name, Config: report.Config}
-	return &reporter{a, registry.Key(a.Key(config.DefaultReport)), report.Member, []string{report.Prefix}, report.Ended, report.Stopped}
+	return &reporter{a, registry.Key(a.Key(dirs.Reports)), report.Member, []string{report.Prefix}, report.Ended, report.Stopped}
 }
 
 // isMissed reports whether nothing else would tell of a load balancer without reports. A member does, unless its enrolment was refused.
@@ -82,7 +82,7 @@ func (n *Node) isMissed(r reporter) bool {
 	if r.ended || r.member == "" {
 		return !r.ended
 	}
-	_, err := n.store.Get(registry.Key(reports.Member{Name: r.Name, ID: r.member}.Key(config.DefaultReport)), registry.GetOptions{Uncounted: true})
+	_, err := n.store.Get(registry.Key(reports.Member{Name: r.Name, ID: r.member}.Key(dirs.Reports)), registry.GetOptions{Uncounted: true})
 	return err != nil
 }
 
@@ -120,7 +120,7 @@ func (n *Node) currentReporters() map[string]*reporter {
 // silentBalancers counts the load balancers that waits need an answer from, and that do not report.
 func (n *Node) silentBalancers() int {
 	var roster hoststate.Roster
-	for _, dir := range []string{reports.MemberDir(config.DefaultReport), reports.AbsenceDir(config.DefaultReport)} {
+	for _, dir := range []string{reports.MemberDir(dirs.Reports), reports.AbsenceDir(dirs.Reports)} {
 		for _, file := range n.list(registry.Key(dir)) {
 			roster.Add(string(file.Key), file.Value)
 		}

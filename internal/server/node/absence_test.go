@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/reports"
 )
 
 // When a load balancer stops to report, all nodes can tell which one and since when. One that has gone for good is not missed, nor is a member, which

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/feed"
-	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )

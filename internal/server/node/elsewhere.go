@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
 	"rollcall/registry"
 )
 
@@ -27,7 +27,7 @@ func (e *elsewhere) get(store *registry.Store, maxAge time.Duration) []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if time.Since(e.searched) > maxAge {
-		e.dirs, e.searched = snapshot.ReportDirs(store, config.DefaultReport), time.Now()
+		e.dirs, e.searched = snapshot.ReportDirs(store, dirs.Reports), time.Now()
 	}
 	return e.dirs
 }

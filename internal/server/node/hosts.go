@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"rollcall/internal/fleet/machines"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/machines"
 	"rollcall/registry/httpapi"
 )
 
@@ -61,7 +61,7 @@ func (n *Node) openHosts() {
 
 // Machines returns the machines that are registered at this node.
 func (n *Node) Machines() *machines.Machines {
-	return &machines.Machines{Client: n.Client(), Reports: config.DefaultReport, Elsewhere: n.reportsElsewhere, Secret: n.secret, Log: n.log}
+	return &machines.Machines{Client: n.Client(), Reports: dirs.Reports, Elsewhere: n.reportsElsewhere, Secret: n.secret, Log: n.log}
 }
 
 // run does what clients ask for until ctx ends. What is not done then, another call at another node finishes.

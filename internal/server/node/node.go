@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rollcall/internal/lbsyncd"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/sitekeys"
@@ -29,7 +30,6 @@ import (
 	"rollcall/internal/server/page"
 	"rollcall/internal/server/problems"
 	"rollcall/internal/server/why"
-	"rollcall/lbsync/config"
 	"rollcall/metrics"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -244,7 +244,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 func (n *Node) newPage(version string, api http.HandlerFunc) http.Handler {
 	elsewhere := func() []string { return n.elsewhere.get(n.store, pageSearchPeriod) }
 	return page.New(page.Options{
-		Name: n.cfg.Name, Store: n.store, API: api, Reports: config.DefaultReport, Secret: n.secret, Ready: n.synced,
+		Name: n.cfg.Name, Store: n.store, API: api, Reports: dirs.Reports, Secret: n.secret, Ready: n.synced,
 		Version: version, Elsewhere: elsewhere, Cluster: n.view.cluster,
 		Notes:  func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, elsewhere(), key) },
 		Writer: func(key registry.Key) string { return n.clients.Writer(n.store, key) },

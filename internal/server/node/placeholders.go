@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 )
 

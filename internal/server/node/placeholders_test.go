@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 

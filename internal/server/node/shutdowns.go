@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/enroll"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 )
 
@@ -16,8 +16,8 @@ import (
 // by the same rules, and repeats what has failed in its next round.
 
 var (
-	shutdownDir = registry.Key(hoststate.ShutdownDir(config.DefaultReport))
-	memberDir   = registry.Key(reports.MemberDir(config.DefaultReport))
+	shutdownDir = registry.Key(hoststate.ShutdownDir(dirs.Reports))
+	memberDir   = registry.Key(reports.MemberDir(dirs.Reports))
 )
 
 // noteShutdowns keeps a record of each load balancer that has shut down in good order, since its last reports expire.
@@ -54,7 +54,7 @@ func (n *Node) noteShutdowns(decoded map[string]*reporter, now time.Time) {
 
 // isReplacedPod reports whether a load balancer has announced its deletion, and others follow all its services.
 func (n *Node) isReplacedPod(name string, prefixes []string, isFollowed map[string]bool) bool {
-	_, err := n.store.Get(registry.Key(hoststate.TransitionKey(config.DefaultReport, name)), registry.GetOptions{Uncounted: true})
+	_, err := n.store.Get(registry.Key(hoststate.TransitionKey(dirs.Reports, name)), registry.GetOptions{Uncounted: true})
 	return err == nil && !slices.ContainsFunc(prefixes, func(prefix string) bool { return !isFollowed[prefix] })
 }
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 

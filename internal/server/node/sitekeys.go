@@ -8,8 +8,8 @@ import (
 	"path"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/sitekeys"
 	"rollcall/registry"
 	"rollcall/registry/client"

@@ -14,9 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/server/direct"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"

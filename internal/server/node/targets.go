@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/lbsync/feed"
 )
 

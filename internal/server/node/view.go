@@ -10,7 +10,7 @@ import (
 
 	"rollcall/internal/base/memo"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/security/enroll"
+	"rollcall/internal/model/inventory"
 	"rollcall/registry/client"
 )
 
@@ -26,7 +26,7 @@ const (
 type view struct {
 	node      *Node
 	peers     *memo.Value[map[string]client.Readiness] // by name
-	inventory *memo.Value[enroll.Inventory]
+	inventory *memo.Value[inventory.Inventory]
 }
 
 func newView(n *Node) *view {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 
@@ -45,6 +45,6 @@ func (n *Node) warnOf(entry *registry.Node, from netip.Addr) string {
 
 // isService tells whether a load balancer has reported on a directory.
 func (n *Node) isService(dir registry.Key) bool {
-	_, err := n.store.Get(registry.Key(reports.Dir(config.DefaultReport, string(dir))), registry.GetOptions{Uncounted: true})
+	_, err := n.store.Get(registry.Key(reports.Dir(dirs.Reports, string(dir))), registry.GetOptions{Uncounted: true})
 	return err == nil
 }

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/ops/drains"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -93,7 +93,7 @@ func (p *Page) forgetProblem(w http.ResponseWriter, r *http.Request) {
 	}
 	err = p.change(r, func(ctx context.Context, c *client.Client) error {
 		if isRosterKey(string(key)) {
-			return maintenance.Forget(ctx, c, string(key))
+			return drains.Forget(ctx, c, string(key))
 		}
 		_, err := c.Set(ctx, p.forgetKey(string(key)), time.Now().UTC().Format(time.RFC3339Nano), client.SetOptions{TTL: reports.AbsenceTTL})
 		return err

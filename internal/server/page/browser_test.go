@@ -24,11 +24,11 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )

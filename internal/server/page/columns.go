@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/status"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 )
 
 // columns are the optional columns that a table shows: those in which some row has something to say.
@@ -103,4 +103,4 @@ func shortNames(all []status.Balancer) *strings.Replacer {
 }
 
 // serviceName returns web for /services/web, and any other prefix as it is.
-func serviceName(prefix string) string { return strings.TrimPrefix(prefix, config.ServicesDir+"/") }
+func serviceName(prefix string) string { return strings.TrimPrefix(prefix, dirs.Services+"/") }

@@ -10,12 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/maintenance"
+	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/ops/drains"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -89,7 +90,7 @@ func (p *Page) plan(w http.ResponseWriter, r *http.Request) (change *plan) {
 
 func (p *Page) planAdd(f hostForm) (*plan, error) {
 	key, err := registry.ParseKey(f.Service + "/" + f.Name)
-	if err != nil || !pool.IsWord(f.Name) || strings.HasPrefix(f.Name, "_") || string(key.Parent()) != f.Service {
+	if err != nil || !text.IsWord(f.Name) || strings.HasPrefix(f.Name, "_") || string(key.Parent()) != f.Service {
 		return nil, errors.New("invalid name: use only letters, digits and ._-, and do not start with _")
 	}
 	s, name := p.look().snap.ServiceOf(string(key))
@@ -155,7 +156,7 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 	change := &plan{
 		Title: "Drain the machine " + host.Machine, key: drain.Key(host.Machine), host: key, AsksReason: true,
 		apply: func(ctx context.Context, c *client.Client) error {
-			_, err := maintenance.Add(ctx, p.sourceFor(c), host.Machine, mark, 0)
+			_, err := drains.Add(ctx, p.sourceFor(c), host.Machine, mark, 0)
 			return err
 		},
 	}

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/server/page"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry"
 )

@@ -10,9 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 
@@ -76,7 +77,7 @@ func (f *hostForm) value(former string) (string, error) {
 	switch {
 	case err != nil || weight < 1 || weight > pool.MaxWeight:
 		return "", fmt.Errorf("invalid weight: must be a number from 1 to %d", pool.MaxWeight)
-	case f.Zone != "" && !pool.IsWord(f.Zone):
+	case f.Zone != "" && !text.IsWord(f.Zone):
 		return "", errors.New("invalid zone: use only letters, digits and ._-")
 	}
 	var kept map[string]json.RawMessage

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
-	"rollcall/internal/fleet/maintenance"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/ops/drains"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"
@@ -145,9 +145,9 @@ func (p *Page) changeHost(w http.ResponseWriter, r *http.Request) {
 	err := p.change(r, func(ctx context.Context, c *client.Client) (err error) {
 		switch r.PostFormValue("do") {
 		case "drain":
-			_, err = maintenance.Add(ctx, p.sourceFor(c), key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
+			_, err = drains.Add(ctx, p.sourceFor(c), key, drain.Mark{By: sender(r), Reason: r.PostFormValue("reason")}, 0)
 		case "undrain":
-			err = maintenance.EndAll(ctx, c, cmp.Or(r.PostFormValue("machine"), key))
+			err = drains.EndAll(ctx, c, cmp.Or(r.PostFormValue("machine"), key))
 		default:
 			err = errors.New("invalid action: expected drain or undrain")
 		}

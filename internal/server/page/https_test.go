@@ -7,9 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
 	"rollcall/registry"
 )
 
@@ -50,7 +51,7 @@ func TestManyCertificates(t *testing.T) { //nolint:paralleltest // It counts all
 // A secret certificate is not shown, and does not seem to be missing.
 func TestSecretCertificates(t *testing.T) {
 	t.Parallel()
-	for secret, isShown := range map[registry.Key]bool{https.Dir: false, https.UploadedDir: false, https.AccountKey: true, "/creds": true} {
+	for secret, isShown := range map[registry.Key]bool{dirs.HTTPS: false, https.UploadedDir: false, https.AccountKey: true, "/creds": true} {
 		p, store := routedPage(secret)
 		setSites(t, store, 1)
 		set(t, store, https.EnabledKey, https.Yes, 0)

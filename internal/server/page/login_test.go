@@ -17,11 +17,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/access"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/server/page"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
 	"rollcall/registry/httpapi"

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/hoststate"
 )
 
 const (

@@ -18,12 +18,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/page"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/drain"
 	"rollcall/registry/client"
 )
 

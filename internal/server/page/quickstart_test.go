@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"rollcall/internal/cli/ui"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/server/page"
 	"rollcall/registry"
@@ -110,7 +111,7 @@ func TestDetailsAppear(t *testing.T) {
 
 func TestSecretSettingsAreNotListed(t *testing.T) {
 	t.Parallel()
-	p, _ := quickStart(t, setting.Dir)
+	p, _ := quickStart(t, dirs.Settings)
 	if got := textOf(get(t, p, "/ui").Body.String()); strings.Contains(got, "sticky") {
 		t.Error(got)
 	}

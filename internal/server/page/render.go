@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pki"
 )
 
 //go:embed *.html

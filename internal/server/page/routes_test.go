@@ -7,7 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/server/page"
@@ -49,7 +50,7 @@ func TestRoutesInBrowser(t *testing.T) {
 	down := routeReport("lb2", "mail")
 	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
 	nodetest.Set(t, c, down.Key("/_lbsync"), down.Text())
-	nodetest.Set(t, c, route.Dir+"/"+script, "x")
+	nodetest.Set(t, c, dirs.Routes+"/"+script, "x")
 	b.sees("Requests to mail.example.com fail on lb2", "Service's errors mail.example.com (from a host) outage",
 		"/_routes/"+script+" degraded (invalid name", script+`\n\ndata: x degraded (kept although`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
@@ -103,7 +104,7 @@ func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocatio
 func TestSecretRoutes(t *testing.T) {
 	t.Parallel()
 	for secret, hidden := range map[registry.Key][]string{
-		route.Dir:            {"Routes", ".test"},
+		dirs.Routes:          {"Routes", ".test"},
 		route.HostsDir:       {"host.test", "lost.test"},
 		"/_routes/lost.test": {"lost.test"},
 		"/creds":             {"healthy host", "0 of 1"},

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/setting"
 )
 
 // settingsOf lists the settings that somebody has chosen for a service, such as "sticky cookie; balance source on lb2".

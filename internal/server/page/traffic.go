@@ -1,10 +1,10 @@
 package page
 
 import (
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/traffic"
 )
 
 // evidence is what the balancers' counters prove about the visitors of all services.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/traffic"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/page"
-	"rollcall/lbsync/reports"
 	"rollcall/registry"
 )
 

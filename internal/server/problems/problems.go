@@ -13,8 +13,8 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/security/pki"
-	"rollcall/lbsync/config"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pki"
 	"rollcall/registry"
 )
 
@@ -84,7 +84,7 @@ func (e *Exporter) count() *tally {
 			e.opts.Log.Error("failed to compute the status for the metrics", "panic", cause)
 		}
 	}()
-	src := snapshot.Source{Store: e.store, Reports: config.DefaultReport, Elsewhere: e.opts.Elsewhere(), WithHTTPS: true}
+	src := snapshot.Source{Store: e.store, Reports: dirs.Reports, Elsewhere: e.opts.Elsewhere(), WithHTTPS: true}
 	src.OnlyFollowed = e.opts.Store.Stats().Files > maxKeys
 	snap, _ := src.Read(context.Background()) // A store never fails.
 	verdict := e.judge.Status(snap, e.opts.Cluster())

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"rollcall/internal/fleet/status"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 
@@ -20,7 +20,7 @@ func withOutages(t *testing.T, services int, notReady error) *Exporter {
 	store := registry.New(registry.Options{})
 	for i := range services {
 		r := reports.Report{Version: 1, Name: "lb1", Prefix: fmt.Sprint("/s", i), Complete: true, InSync: true}
-		if _, err := store.Put(registry.Key(reports.Dir(config.DefaultReport, r.Prefix)+"/lb1"), registry.PutOptions{Value: r.Text()}); err != nil {
+		if _, err := store.Put(registry.Key(reports.Dir(dirs.Reports, r.Prefix)+"/lb1"), registry.PutOptions{Value: r.Text()}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 )
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/registry"
 	"rollcall/registry/client"
 )
@@ -26,7 +26,7 @@ func Notes(store *registry.Store, clients *Clients, elsewhere []string, key regi
 	for _, drained := range slices.Compact([]string{string(key), "/" + machineOf(store, key, events)}) {
 		notes = append(notes, notesOf(store.Events(registry.Key(drain.Key(drained))), clients, drainText)...)
 	}
-	for _, root := range append([]string{config.DefaultReport}, elsewhere...) {
+	for _, root := range append([]string{dirs.Reports}, elsewhere...) {
 		for _, above := range append(snapshot.Above(string(key)), "/") {
 			dir := registry.Key(above)
 			host := hostOf(dir, key)

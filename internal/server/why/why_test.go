@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/traffic"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/traffic"
 	"rollcall/registry"
 )
 

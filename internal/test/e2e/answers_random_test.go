@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/reports"
 )
 
 var (

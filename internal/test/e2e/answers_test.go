@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/drain"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 )
 
 // What Consul answers about a service: its Address is empty where that of the node counts, and Meta may be null.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/hoststate"
+	"rollcall/internal/model/hoststate"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"

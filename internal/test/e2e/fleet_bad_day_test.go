@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/register/hooks/hookstest"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/registry/client"
 )
@@ -41,7 +41,7 @@ func (f *fleet) byMessagesOnBadDay(t *testing.T) registerFunc {
 	}
 	repeat(t.Context(), 4*time.Second, func(ctx context.Context) {
 		(&hooks.Queue{
-			URL: "http://127.0.0.1/queue", Machines: &machines.Machines{Client: c, Reports: config.DefaultReport}, DrainTimeout: time.Minute,
+			URL: "http://127.0.0.1/queue", Machines: &machines.Machines{Client: c, Reports: dirs.Reports}, DrainTimeout: time.Minute,
 			LaunchTimeout: time.Minute, Lock: time.Second, Places: fleetAtOnce / 2, AWS: aws.Config, Log: slog.New(slog.NewTextHandler(f.log, nil)),
 		}).Run(ctx)
 	})

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 	"rollcall/registry/client"

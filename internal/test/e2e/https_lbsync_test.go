@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/config"
 )
 
 func (b securedBalancer) metrics(t *testing.T) string {
@@ -71,7 +71,7 @@ func TestHTTPSThroughLbsyncsLife(t *testing.T) {
 	s.upload(t, issueForMonth(ca, "off.example.com"), "")
 	must(t, b.Write(b.Frontend, string(plainFrontend)), b.Start(t.Context()))
 	pollSlowly(t, time.Minute, "it is exempt", func() bool {
-		v, err := snapshot.Source{Client: s.Client, Reports: config.DefaultReport}.ReadHTTPS(t.Context(), nil)
+		v, err := snapshot.Source{Client: s.Client, Reports: dirs.Reports}.ReadHTTPS(t.Context(), nil)
 		return err == nil && len(v.Reports) == 1 && v.Reports[0].IsExempt
 	})
 	if frontend, _ := os.ReadFile(b.Frontend); string(frontend) != string(plainFrontend) {

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/test/process"
 	"rollcall/lbsync/lbtest"
 )

@@ -11,14 +11,14 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/config"
 )
 
 // wantNoHTTPSProblem judges the cluster several times a second, until ctx ends.
 func (s *securedSite) wantNoHTTPSProblem(ctx context.Context, t *testing.T) {
 	t.Helper()
-	src := snapshot.Source{Client: s.Client, Reports: config.DefaultReport, WithHTTPS: true}
+	src := snapshot.Source{Client: s.Client, Reports: dirs.Reports, WithHTTPS: true}
 	seen := map[string]bool{}
 	for sleep.For(ctx, 100*time.Millisecond) {
 		snap, err := src.Read(context.WithoutCancel(ctx))

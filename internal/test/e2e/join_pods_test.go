@@ -21,10 +21,10 @@ import (
 	"time"
 
 	"rollcall/internal/base/whereami"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/reports"
 )
 
 // A hooksPod runs "registry hooks" in a Kubernetes cluster of its own. That has the Services web and db, with one pod between them,
@@ -158,7 +158,7 @@ func TestJoinedForget(t *testing.T) {
 	_, suffix := whereami.PodSuffix(os.DirFS(pod.root))
 	for _, name := range []string{"lb-a", "lb-b"} {
 		m := reports.Member{ID: "0a1b2c3d", Name: name, Config: "/lb.cfg", InstanceID: name + suffix}
-		node.run("set " + m.Key(config.DefaultReport) + " " + m.Text())
+		node.run("set " + m.Key(dirs.Reports) + " " + m.Text())
 	}
 	pod.refuses("rm /_lbsync/:members/by-token.0a1b2c3d", 4, "has not joined")
 	pod.start("--balancers deployment/lb --metrics-listen " + pod.address)

@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 )
@@ -143,7 +144,10 @@ func testNodeProblems(t *testing.T) {
 	s.mustRun(t, "machines", "revoke", nodes[1].Name)
 	s.wantNoProblem(t)
 
-	token := enroll.Token{ID: "template", Role: pki.Host, Reusable: true, Created: time.Now().AddDate(-1, 0, 0), Expires: time.Now().Add(time.Hour)}
+	token := inventory.Token{
+		ID: "template", Role: pki.Host, Reusable: true, Created: time.Now().AddDate(-1, 0, 0),
+		Expires: time.Now().Add(time.Hour),
+	}
 	s.mustRun(t, "set", "/_access/tokens/template", text.MustJSON("token", token))
 	s.awaitProblem(t, 3, "token", "token template expires")
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/sleep"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/internal/test/latency"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
+	"rollcall/internal/test/routetest"
 	"rollcall/registry/client"
 )
 
@@ -89,7 +89,7 @@ func startRolloutSite(t *testing.T) *rolloutSite {
 func (s *rolloutSite) awaitEnrolled(t *testing.T) {
 	t.Helper()
 	nodetest.Eventually(t, strconv.Itoa(len(s.balancers)), func() string {
-		view, err := snapshot.Source{Client: s.client, Reports: config.DefaultReport}.ReadRoutes(t.Context())
+		view, err := snapshot.Source{Client: s.client, Reports: dirs.Reports}.ReadRoutes(t.Context())
 		if err != nil {
 			return err.Error()
 		}

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route/routetest"
 	"rollcall/internal/test/latency"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/lbtest"
 )
 

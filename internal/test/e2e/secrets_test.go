@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/feed"
 	"rollcall/registry/client"
 )
@@ -76,7 +76,7 @@ func leavesAsInCloud(t *testing.T, s *site, host *testsite.Host) {
 	defer other.Close()
 	s.run(t, "set /services/web/other "+other.Listener.Addr().String())
 	endService(t, host.Agent, syscall.SIGTERM)
-	must(t, (&machines.Machines{Client: c, Reports: config.DefaultReport}).AwaitLeft(t.Context(), []string{host.Name}, before))
+	must(t, (&machines.Machines{Client: c, Reports: dirs.Reports}).AwaitLeft(t.Context(), []string{host.Name}, before))
 }
 
 func TestStatusComparesAccessOfNodes(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 )
 
 // A cookieJudge knows whether new visitors of a service must get its cookie.

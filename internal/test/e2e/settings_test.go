@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 )

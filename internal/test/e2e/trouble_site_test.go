@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/applied"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -199,7 +199,7 @@ func (s *troubleSite) awaitReport(t *testing.T, state string, hosts ...*troubleH
 // reported returns the state of a host as lbsync reports it; empty is none.
 func (s *troubleSite) reported(t *testing.T, h *troubleHost) (state string) {
 	t.Helper()
-	reports, _ := applied.Reports(t.Context(), s.Client, config.DefaultReport, s.Prefix(s.Services[0]), time.Time{}) // The node may be away.
+	reports, _ := applied.Reports(t.Context(), s.Client, dirs.Reports, s.Prefix(s.Services[0]), time.Time{}) // The node may be away.
 	for _, r := range reports {
 		for _, one := range r.Hosts {
 			if one.Key == h.Name {

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/applied"
-	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/reports"
 	"rollcall/registry/client"
 )
 
@@ -196,7 +196,7 @@ func agentOfOnlyWorkingHostKilled(t *testing.T, s *troubleSite) {
 		h.setUnready(true)
 	}
 	pollSlowly(t, troublePatience, "the others are reported as failing", func() bool {
-		all, _ := applied.Reports(t.Context(), s.Client, config.DefaultReport, s.Prefix(s.Services[0]), time.Time{}) // The next poll tries again.
+		all, _ := applied.Reports(t.Context(), s.Client, dirs.Reports, s.Prefix(s.Services[0]), time.Time{}) // The next poll tries again.
 		return len(all) == 1 && len(all[0].Failing) == len(failing)
 	})
 	s.endAgents(t, syscall.SIGKILL, working)

@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/test/testsite"
-	"rollcall/lbsync/reports"
 )
 
 // judge waits until nothing untrue is said for some time, and reports whether that has happened. A verdict that comes and goes would never

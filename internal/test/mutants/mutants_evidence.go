@@ -2,10 +2,10 @@ package main
 
 // evidenceMutants replace what the requests show with a guess.
 var evidenceMutants = []mutant{
-	{"evidence: long requests are a hang", "internal/fleet/traffic/hang.go", "cmp.Or(s.latest.ResponseTimeout, ", "cmp.Or("},
-	{"evidence: a host without requests stops being hung", "internal/fleet/traffic/hang.go", "t.progress == Hung || ", ""},
-	{"evidence: downloads are a hang", "internal/fleet/traffic/hang.go", "now.Sub(sentAt) < sendingTime", "now.Equal(sentAt.Add(-1))"},
-	{"evidence: pings hide a hang", "internal/fleet/traffic/hang.go", "grown.Sent >= responses*downloadBytes", "grown.Sent > 0"},
+	{"evidence: long requests are a hang", "internal/model/traffic/hang.go", "cmp.Or(s.latest.ResponseTimeout, ", "cmp.Or("},
+	{"evidence: a host without requests stops being hung", "internal/model/traffic/hang.go", "t.progress == Hung || ", ""},
+	{"evidence: downloads are a hang", "internal/model/traffic/hang.go", "now.Sub(sentAt) < sendingTime", "now.Equal(sentAt.Add(-1))"},
+	{"evidence: pings hide a hang", "internal/model/traffic/hang.go", "grown.Sent >= responses*downloadBytes", "grown.Sent > 0"},
 	{"evidence: a pause forgives failures", "lbsync/guard/probation.go", " || p.failures+s.latest.Waiting >= doubtFailures", ""},
 	{"evidence: hung hosts leave without a reserve", "lbsync/guard/siblings.go", "others.keepsHung(h)", "false"},
 	{"evidence: a hung host returns beside a slow one", "lbsync/guard/siblings.go", "others.hasBusy", "false"},
@@ -16,7 +16,7 @@ var evidenceMutants = []mutant{
 }
 
 var evidenceTests = [][]string{
-	{"./internal/fleet/traffic", "./internal/fleet/status", "-run", "TestBusyOrHung|TestSiteWithOnlyRoutes"},
+	{"./internal/model/traffic", "./internal/fleet/status", "-run", "TestBusyOrHung|TestSiteWithOnlyRoutes"},
 	{"./lbsync/guard", "-run", "TestHungHosts|TestComparisonWithSiblings|TestOutliersProbation|TestHealthyHosts"},
 	{"./lbsync/haproxy", "-run", "TestFailedReadOfOldWorker"},
 	{"./lbsync", "-run", "TestLateRequest"},

@@ -2,10 +2,12 @@ package main
 
 // fleetMutants break the reader and the judge behind the commands and the page.
 var fleetMutants = []mutant{
-	{"fleet: an outlier is a healthy host", "internal/fleet/hoststate/healthy.go", "passes && !b.IsOutlier(name)", "passes"},
-	{"fleet: a host's own drain hides its machine's", "internal/fleet/hoststate/entry.go", "return mark.With(ofMachine), true", "return mark, true"},
-	{"fleet: a replica is a healthy host", "internal/fleet/hoststate/healthy.go", " && v.Reason != Replica\n", "\n"},
-	{"fleet: a replica takes the primary's requests", "internal/fleet/hoststate/healthy.go", "return v.Healthy() || v.State() == Active", "return v.InService() || v.State() == Active"},
+	{"fleet: an outlier is a healthy host", "internal/model/hoststate/healthy.go", "passes && !b.IsOutlier(name)", "passes"},
+	{"fleet: a host's own drain hides its machine's", "internal/model/hoststate/entry.go", "return mark.With(ofMachine), true",
+		"return mark, true"},
+	{"fleet: a replica is a healthy host", "internal/model/hoststate/healthy.go", " && v.Reason != Replica\n", "\n"},
+	{"fleet: a replica takes the primary's requests", "internal/model/hoststate/healthy.go", "return v.Healthy() || v.State() == Active",
+		"return v.InService() || v.State() == Active"},
 	{"fleet: an unreadable report is skipped", "internal/fleet/snapshot/balancers.go", `if err != nil && dir == "" {`, "if err != nil {"},
 	{"fleet: a node reads only the default reports", "internal/server/node/elsewhere.go", "	return e.dirs\n", "	return nil\n"},
 	{"fleet: a new host replaces no missing one", "internal/fleet/snapshot/history.go", "c.Replaced}", "false}"},
@@ -24,11 +26,11 @@ var fleetMutants = []mutant{
 	{"fleet: a rollback leads to a failing service", "internal/fleet/status/sides.go", " && s.sides[name].health == OK", ""},
 	{"fleet: a rollback leads to a release that has just failed", "internal/fleet/status/sides.go", " && !s.sides[name].hasFailed", ""},
 	{"fleet: a hang outlasts its rollback", "internal/fleet/status/use.go", " && !b.Traffic.LeftOver", ""},
-	{"fleet: undrain by name ends the drains of others", "internal/fleet/maintenance/undrain.go", "len(hosts) > 1 && !opts.All", "false"},
-	{"fleet: undrain by name leaves a key's drain", "internal/fleet/maintenance/undrain.go", "		if isOwn {", "		if isOwn && false {"},
+	{"fleet: undrain by name ends the drains of others", "internal/ops/drains/undrain.go", "len(hosts) > 1 && !opts.All", "false"},
+	{"fleet: undrain by name leaves a key's drain", "internal/ops/drains/undrain.go", "		if isOwn {", "		if isOwn && false {"},
 }
 
 var fleetTests = [][]string{
-	{"./internal/fleet/hoststate", "./internal/fleet/snapshot", "./internal/fleet/status", "-count=1"},
+	{"./internal/model/hoststate", "./internal/fleet/snapshot", "./internal/fleet/status", "-count=1"},
 	{"./cmd/registry", "-count=1", "-run", "TestGolden|TestUnreadableReport|TestReplicaIs|TestMachineIsDown|TestUndrainBy|TestReportsElsewhere|TestPoolHas"},
 }

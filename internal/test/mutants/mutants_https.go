@@ -2,10 +2,10 @@ package main
 
 // httpsMutants break the way of a certificate from the CA to the visitors, and what is said about it.
 var httpsMutants = []mutant{
-	{"https: a name is redirected before all load balancers serve it", "internal/fleet/https/site.go",
+	{"https: a name is redirected before all load balancers serve it", "internal/model/https/site.go",
 		"s.Confirmed[site.Name] || site.Certificate.IsFromScript()",
 		"true"},
-	{"https: a host's route orders a certificate", "internal/fleet/https/site.go",
+	{"https: a host's route orders a certificate", "internal/model/https/site.go",
 		"{ return !r.FromHost }",
 		"{ return true }"},
 	{"https: a lost key removes a certificate", "lbsync/internal/certs/store.go",
@@ -20,7 +20,7 @@ var httpsMutants = []mutant{
 	{"https: failures use up the CA's limit", "internal/server/issuer/limits.go",
 		"failuresPerHour = 4",
 		"failuresPerHour = 5"},
-	{"https: a rollback waits for the CA", "internal/fleet/certifying/route.go",
+	{"https: a rollback waits for the CA", "internal/ops/certs/route.go",
 		"isAsked := !c.movesTraffic() && ",
 		"isAsked := "},
 	{"https: a verdict outlasts its certificate", "internal/fleet/status/https.go",
@@ -29,7 +29,7 @@ var httpsMutants = []mutant{
 }
 
 var httpsTests = [][]string{
-	{"./internal/fleet/https"},
-	{"./internal/fleet/certifying", "./internal/fleet/status", "./lbsync/internal/certs"},
+	{"./internal/model/https"},
+	{"./internal/ops/certs", "./internal/fleet/status", "./lbsync/internal/certs"},
 	{"./internal/server/issuer"},
 }

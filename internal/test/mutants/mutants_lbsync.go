@@ -57,13 +57,13 @@ var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run",
 
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{
-	{"waits: silent members are overlooked", "internal/fleet/hoststate/roster.go",
+	{"waits: silent members are overlooked", "internal/model/hoststate/roster.go",
 		"if e.serves[",
 		"if false && e.serves["},
-	{"waits: the report of an earlier drain counts", "internal/fleet/hoststate/goal.go",
+	{"waits: the report of an earlier drain counts", "internal/model/hoststate/goal.go",
 		`(h.Mark == "" || b.confirmed[h.Mark]`,
 		`(true || b.confirmed[h.Mark]`},
-	{"waits: open requests do not count", "internal/fleet/hoststate/balancer.go",
+	{"waits: open requests do not count", "internal/model/hoststate/balancer.go",
 		"if line.Sessions == 0 {",
 		"if true {"},
 	{"waits: any mark proves a report's age", "internal/fleet/wait/hostevidence.go", "slices.Contains(w.ownMarks, s.Mark.ID)", "true"},
@@ -73,7 +73,7 @@ var waitMutants = []mutant{
 	{"waits: another key frees the address of a drained host", "internal/fleet/wait/host.go",
 		" || w.willStop {",
 		" {"},
-	{"waits: the last machine is called gone", "internal/fleet/machines/machines.go",
+	{"waits: the last machine is called gone", "internal/ops/machines/machines.go",
 		"err = waiter.Wait(ctx, max(time.Until(deadline)-",
 		"err = waiter.WaitOrLast(ctx, max(time.Until(deadline)-"},
 	{"waits: a question is answered from the previous listing", "lbsync/follow/reconcile.go",
@@ -88,8 +88,8 @@ var waitMutants = []mutant{
 }
 
 var waitTests = [][]string{
-	{"./internal/fleet/hoststate", "./internal/fleet/wait", "./lbsync/internal/live", "-count=1", "-failfast"},
-	{"./internal/fleet/machines", "-count=1", "-failfast"},
+	{"./internal/model/hoststate", "./internal/fleet/wait", "./lbsync/internal/live", "-count=1", "-failfast"},
+	{"./internal/ops/machines", "-count=1", "-failfast"},
 	{"./lbsync", "-count=1", "-failfast", "-run", "Confirm"},
 }
 

@@ -11,7 +11,7 @@ var settingMutants = []mutant{
 	{"settings: they are not saved", "lbsync/syncer.go",
 		"SaveTo(s.settingsFiles())",
 		"SaveTo(nil)"},
-	{"settings: one is blamed for another fault", "lbsync/internal/overlay/refused.go",
+	{"settings: one is blamed for another fault", "lbsync/internal/settings/refused.go",
 		"len(changes) == 0 || !passes(s.good)",
 		"len(changes) == 0"},
 	{"settings: the guard ignores fail-open", "lbsync/follow/reconcile.go",
@@ -20,15 +20,15 @@ var settingMutants = []mutant{
 	{"settings: an outdated node brings back a value", "lbsync/follow/settings.go",
 		"s.mirror.ledger = o.newLedger(",
 		"_ = o.newLedger("},
-	{"settings: the registry overrides lbsync.yaml", "lbsync/internal/overlay/overlay.go",
+	{"settings: the registry overrides lbsync.yaml", "lbsync/internal/settings/overlay.go",
 		`case written[name] != "":`,
 		`case written[name] != "" && wanted[name] == "":`},
-	{"settings: the wait takes an answer from before the change", "internal/fleet/tuning/judge.go",
+	{"settings: the wait takes an answer from before the change", "internal/ops/services/judge.go",
 		"answered && hasSeen(answer, wanted)",
 		"answered"},
 }
 
 var settingTests = [][]string{
-	{"./lbsync/internal/overlay", "./internal/fleet/tuning"},
+	{"./lbsync/internal/settings", "./internal/ops/services"},
 	{"-short", "-run=Setting", "./lbsync", "./lbsync/follow"},
 }

@@ -20,13 +20,13 @@ var simMutants = []mutant{
 	{"simulation: a node without a peer yet forgets its deletes", "internal/server/node/node.go", "len(n.cfg.Gossip.Join) > 0", "false"},
 	{"simulation: a lost disk brings back a stopped host", "lbsync/follow/deletions.go", " || one.isRecentDeregistration()", ""},
 	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
-	{"simulation: an undrain overlooks a kept drain", "internal/fleet/maintenance/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
-	{"simulation: a drain overlooks a silent load balancer", "internal/fleet/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
-	{"simulation: a route's wait overlooks a silent load balancer", "internal/fleet/routing/wait.go",
+	{"simulation: an undrain overlooks a kept drain", "internal/ops/drains/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
+	{"simulation: a drain overlooks a silent load balancer", "internal/model/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
+	{"simulation: a route's wait overlooks a silent load balancer", "internal/ops/routes/wait.go",
 		"answers = append(answers, wait.Silent(m))", "_ = m"},
-	{"simulation: a route's wait needs no answer", "internal/fleet/routing/judge.go",
+	{"simulation: a route's wait needs no answer", "internal/ops/routes/judge.go",
 		"r.Text = hoststate.Verdict{Reason: hoststate.Unanswered}.String()", "r.IsMet = true\n_ = hoststate.Unanswered"},
-	{"simulation: the report of an earlier drain counts", "internal/fleet/hoststate/goal.go",
+	{"simulation: the report of an earlier drain counts", "internal/model/hoststate/goal.go",
 		`(h.Mark == "" || b.confirmed[h.Mark]`, `(true || b.confirmed[h.Mark]`},
 }
 

@@ -4,7 +4,7 @@ package main
 var startingMutants = []mutant{
 	{"starting: it is an outage", "internal/fleet/status/routestate.go", "return r.Starting &&", "return false &&"},
 	{"starting: it hides that nobody serves", "internal/fleet/status/routestate.go", " && isServed(v, e.Route)", ""},
-	{"starting: it never ends", "lbsync/internal/router/report.go", " && time.Since(r.began) < startTimeout", ""},
+	{"starting: it never ends", "lbsync/internal/routes/report.go", " && time.Since(r.began) < startTimeout", ""},
 }
 
-var startingTests = [][]string{{"./internal/fleet/status", "./lbsync/internal/router", "-run", "^TestVerdicts$|^TestReportOfAStart$"}}
+var startingTests = [][]string{{"./internal/fleet/status", "./lbsync/internal/routes", "-run", "^TestVerdicts$|^TestReportOfAStart$"}}

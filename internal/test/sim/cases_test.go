@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/maintenance"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/ops/drains"
 	"rollcall/internal/test/testenv"
-	"rollcall/lbsync/pool"
 )
 
 // cases are the shortest scripts for faults that were found. Each is played with each node, since lbsync may use any.
@@ -23,7 +23,7 @@ var cases = map[string]func(s *site, n *registryNode){
 		n.crash(true)
 		other := s.others(n)[0]
 		rollback := s.begin(setRoute(shop, "blue"), other)
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), other)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), other)
 		rollback()
 	},
 	"a failover from a node whose indexes are ahead": func(s *site, n *registryNode) {
@@ -50,7 +50,7 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(setRoute(preview, "red"), n)
 		s.saveBackup()
 		for _, c := range []command{
-			setRoute(shop, "green"), removePreview(), undrainHost(s.drained, maintenance.UndrainOptions{}), unsetBalance(), uploadCertificate(),
+			setRoute(shop, "green"), removePreview(), undrainHost(s.drained, drains.UndrainOptions{}), unsetBalance(), uploadCertificate(),
 		} {
 			s.do(c, n)
 		}
@@ -62,7 +62,7 @@ var cases = map[string]func(s *site, n *registryNode){
 	"a backup is restored twice": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.saveBackup()
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{}), n)
 		time.Sleep(5 * time.Minute)
 		s.loseAllNodes()
 		s.loseAllNodes()
@@ -70,7 +70,7 @@ var cases = map[string]func(s *site, n *registryNode){
 	"a restore from the backup of a restored cluster": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.saveBackup()
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{}), n)
 		s.do(setRoute(shop, "green"), n)
 		s.do(uploadCertificate(), n)
 		s.loseAllNodes()
@@ -93,7 +93,7 @@ var cases = map[string]func(s *site, n *registryNode){
 	"an undrain while lbsync changes its node": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
 		n.crash(true)
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), s.others(n)[0])
+		s.do(undrainHost(s.drained, drains.UndrainOptions{}), s.others(n)[0])
 	},
 	"an undrain at an empty node that has yet to find a peer": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
@@ -105,7 +105,7 @@ var cases = map[string]func(s *site, n *registryNode){
 		n.loseDisk()
 		s.repair(n)
 		time.Sleep(2 * settleTime)
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{}), n)
 		s.promise(s.drained.subject(), string(pool.Up), none)
 	},
 	"the only node that knows of a deregistration loses its disk": func(s *site, n *registryNode) {
@@ -131,18 +131,18 @@ var cases = map[string]func(s *site, n *registryNode){
 	"a deploy ends a drain that the registry has lost": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.loseAllNodes()
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), n)
 	},
 	"a deploy after a restore renews no drain that has ended": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "kernel"), n)
 		s.saveBackup()
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{}), n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{}), n)
 		s.loseAllNodes()
 		s.do(drainHost(s.drained, "deploy"), n)
-		s.do(undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"}), n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), n)
 	},
 	"a deploy ends a drain that only the registry has": func(s *site, n *registryNode) {
-		endOfDeploy := undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"})
+		endOfDeploy := undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"})
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.saveBackup()
 		s.do(endOfDeploy, n)
@@ -157,7 +157,7 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(drainHost(s.drained, "disk"), n)
 		s.loseAllNodes()
 		s.do(drainHost(s.drained, "deploy"), n)
-		endOfDeploy := undrainHost(s.drained, maintenance.UndrainOptions{Reason: "deploy"})
+		endOfDeploy := undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"})
 		endOfDeploy.value = string(pool.Drain)
 		s.do(endOfDeploy, n)
 	},
@@ -166,9 +166,9 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(setRoute(preview, "red"), n)
 		s.loseAllNodes()
 		s.do(removePreview(), n)
-		byMachine := undrainHost(s.drained, maintenance.UndrainOptions{})
+		byMachine := undrainHost(s.drained, drains.UndrainOptions{})
 		byMachine.run = func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
-			return maintainer(from).Undrain(ctx, s.drained.name, maintenance.UndrainOptions{Wait: wait})
+			return maintainer(from).Undrain(ctx, s.drained.name, drains.UndrainOptions{Wait: wait})
 		}
 		s.do(byMachine, n)
 	},

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/registry/client"
 )
 

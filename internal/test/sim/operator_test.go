@@ -8,17 +8,17 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/certifying"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/maintenance"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/routing"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/internal/fleet/tuning"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/ops/certs"
+	"rollcall/internal/ops/drains"
+	"rollcall/internal/ops/routes"
+	serviceops "rollcall/internal/ops/services"
 	"rollcall/registry/client"
 )
 
@@ -59,21 +59,21 @@ func removePreview() command {
 	}
 }
 
-func router(from snapshot.Source, wait time.Duration) routing.Operator {
-	return routing.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(routing.Change) error { return nil }}
+func router(from snapshot.Source, wait time.Duration) routes.Operator {
+	return routes.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(routes.Change) error { return nil }}
 }
 
 func drainHost(h *host, reason string) command {
 	return command{
 		h.subject(), string(pool.Drain), "drain " + h.key() + " --reason " + reason,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
-			return maintainer(from).Drain(ctx, h.key(), maintenance.DrainOptions{Mark: drain.Mark{Reason: reason}, Wait: wait})
+			return maintainer(from).Drain(ctx, h.key(), drains.DrainOptions{Mark: drain.Mark{Reason: reason}, Wait: wait})
 		},
 	}
 }
 
 // undrainHost takes the options apart from the wait.
-func undrainHost(h *host, opts maintenance.UndrainOptions) command {
+func undrainHost(h *host, opts drains.UndrainOptions) command {
 	flag := " --all"
 	if opts.Reason != "" {
 		flag = " --reason " + opts.Reason
@@ -87,8 +87,8 @@ func undrainHost(h *host, opts maintenance.UndrainOptions) command {
 	}
 }
 
-func maintainer(from snapshot.Source) *maintenance.Operator {
-	return &maintenance.Operator{Source: from, Name: "sim", Progress: io.Discard, Done: func(maintenance.Result) error { return nil }}
+func maintainer(from snapshot.Source) *drains.Operator {
+	return &drains.Operator{Source: from, Name: "sim", Progress: io.Discard, Done: func(drains.Result) error { return nil }}
 }
 
 func setBalance(method string) command {
@@ -109,20 +109,20 @@ func unsetBalance() command {
 	}
 }
 
-func tuner(from snapshot.Source, wait time.Duration) tuning.Operator {
-	return tuning.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(tuning.Change) error { return nil }}
+func tuner(from snapshot.Source, wait time.Duration) serviceops.Operator {
+	return serviceops.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(serviceops.Change) error { return nil }}
 }
 
 // uploadCertificate makes a new one.
 func uploadCertificate() command {
 	pair := publicCA.Issue(time.Now().Add(-time.Hour), time.Now().AddDate(0, 3, 0), shop)
-	upload := must(certifying.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM()))))
+	upload := must(certs.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM()))))
 	roots := x509.NewCertPool()
 	roots.AddCert(publicCA.Cert)
 	return command{
 		"certificate " + shop, pair.Cert.SerialNumber.String(), "https set CHAIN KEY",
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
-			o := certifying.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(certifying.Change) error { return nil }}
+			o := certs.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(certs.Change) error { return nil }}
 			return o.Set(ctx, upload, roots, false)
 		},
 	}
@@ -138,7 +138,7 @@ func (s *site) drawCommand() command {
 	case 4, 5:
 		return drainHost(s.drained, "deploy")
 	case 6, 7:
-		return undrainHost(s.drained, pick(s, maintenance.UndrainOptions{All: true}, maintenance.UndrainOptions{Reason: "deploy"}))
+		return undrainHost(s.drained, pick(s, drains.UndrainOptions{All: true}, drains.UndrainOptions{Reason: "deploy"}))
 	case 8:
 		return pick(s, setBalance(setting.LeastConn), setBalance(setting.SourceIP), unsetBalance())
 	}
@@ -158,5 +158,5 @@ func (s *site) drawOpposite(c command) command {
 func (s *site) asOperator(first *registryNode, f func(snapshot.Source) error) error {
 	c := must(client.New(s.endpoints(first), client.Options{Transport: s.operator.transport()}))
 	defer c.Close()
-	return f(snapshot.Source{Client: c, Reports: config.DefaultReport})
+	return f(snapshot.Source{Client: c, Reports: dirs.Reports})
 }

@@ -19,14 +19,14 @@ import (
 	"time"
 
 	"rollcall/gossip/gossiptest"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/pki"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/internal/register/agent"
-	"rollcall/internal/security/pki"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/lbtest/model"
-	"rollcall/lbsync/pool"
 	"rollcall/registry/client"
 )
 

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"rollcall/internal/cli/overview"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/maintenance"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
+	"rollcall/internal/ops/drains"
 	"rollcall/registry/client"
 )
 
@@ -49,7 +49,7 @@ func (s *site) reconcile() {
 func (s *site) repeat(p status.Problem) {
 	s.notef("status: %s -> %s", p.Text, p.Action)
 	all := []command{
-		drainHost(s.drained, "deploy"), undrainHost(s.drained, maintenance.UndrainOptions{All: true}), removePreview(),
+		drainHost(s.drained, "deploy"), undrainHost(s.drained, drains.UndrainOptions{All: true}), removePreview(),
 		setBalance(setting.LeastConn), setBalance(setting.SourceIP), unsetBalance(), uploadCertificate(),
 	}
 	for _, service := range services {

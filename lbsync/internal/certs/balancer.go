@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/lbsync/follow"
-	"rollcall/lbsync/internal/lease"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/https"
+	"rollcall/lbsync/internal/publish"
 )
 
 // BalancerOptions describe one load balancer.
@@ -43,7 +43,7 @@ type Balancer struct {
 	seenChanged  chan struct{}               // one slot
 
 	// Only the goroutine that reports uses these.
-	lease  lease.Lease
+	lease  publish.Lease
 	member string
 
 	// Only its own goroutine uses these.
@@ -77,7 +77,7 @@ func (b *Balancer) inherit(previous *Balancer) {
 // Wake has the load balancer examined again, as after a restart.
 func (b *Balancer) Wake() {
 	if b != nil {
-		follow.Wake(b.changed)
+		notify.Wake(b.changed)
 	}
 }
 
@@ -187,7 +187,7 @@ func (b *Balancer) sync(ctx context.Context, p *plan) {
 	b.synced.Store(&goal)
 	wasConfigured := b.isConfigured.Swap(outcome.IsConfigured)
 	if wasConfigured != outcome.IsConfigured || len(leaving) > 0 {
-		follow.Wake(b.manager.changed)
+		notify.Wake(b.manager.changed)
 	}
 	isDue := b.reloads.request(outcome.ReloadReason, ended)
 	if isDue {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 func TestFileThatWasDamagedBeforeTheStartCostsOnlyItsName(t *testing.T) {

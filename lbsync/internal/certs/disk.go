@@ -16,8 +16,8 @@ import (
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/stall"
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/sitekeys"
 )
 

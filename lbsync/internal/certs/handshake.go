@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/internal/procs"
 )
 

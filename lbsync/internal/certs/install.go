@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/registry/client"
 )
 

@@ -9,11 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/sitekeys"
-	"rollcall/lbsync/follow"
-	"rollcall/lbsync/reports"
+	"rollcall/lbsync/internal/publish"
 	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )
@@ -77,7 +79,7 @@ func (m *Manager) Inherit(previous *Manager) {
 }
 
 // Run works until ctx ends. It writes no reports if to is nil. An error means that the process has to be restarted.
-func (m *Manager) Run(ctx context.Context, to *reports.Reporter) error {
+func (m *Manager) Run(ctx context.Context, to *publish.Reporter) error {
 	var group sync.WaitGroup
 	defer group.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -100,7 +102,7 @@ func (m *Manager) Run(ctx context.Context, to *reports.Reporter) error {
 
 // rest lets a burst of changes share the next round.
 func rest(ctx context.Context, began time.Time) {
-	timing.Sleep(ctx, min(3*time.Since(began), 250*time.Millisecond))
+	sleep.For(ctx, min(3*time.Since(began), 250*time.Millisecond))
 }
 
 // await returns when the next round is due.
@@ -153,7 +155,7 @@ func (m *Manager) update(ctx context.Context) {
 	}
 	p := r.run(ctx)
 	if refusal != nil {
-		p.err = fmt.Errorf("lbsync cannot read %s: %w", https.Dir, refusal)
+		p.err = fmt.Errorf("lbsync cannot read %s: %w", dirs.HTTPS, refusal)
 	}
 	m.publish(p)
 }
@@ -192,7 +194,7 @@ func (m *Manager) newRound(state *https.State) *round {
 func (m *Manager) publish(p *plan) {
 	m.plan.Store(p)
 	for _, b := range m.balancers {
-		follow.Wake(b.changed)
+		notify.Wake(b.changed)
 	}
 }
 

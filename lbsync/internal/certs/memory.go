@@ -10,7 +10,7 @@ import (
 
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 // A memory has what the files do not show. It stands in for a registry that is unreachable or has lost keys. A renewal does not change it.

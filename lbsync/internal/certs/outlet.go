@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 // A Dir has a machine's files for HTTPS, usually /etc/rollcall/https. The load balancer starts with them, without the registry.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/timing"
 )
 

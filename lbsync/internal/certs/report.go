@@ -10,11 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/base/notify"
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/https"
-	"rollcall/lbsync/follow"
-	"rollcall/lbsync/internal/lease"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/https"
+	"rollcall/lbsync/internal/publish"
 )
 
 const (
@@ -117,7 +116,7 @@ func (b *Balancer) publish(seen *observation) {
 		return
 	}
 	b.seen.Store(seen)
-	follow.Wake(b.seenChanged)
+	notify.Wake(b.seenChanged)
 	b.logNews(previous.report, seen.report)
 	b.Wake() // The redirects depend on what is served.
 }
@@ -143,7 +142,7 @@ func (b *Balancer) logNews(previous, r https.Report) {
 }
 
 // keepReport keeps the report in the registry until ctx ends. It does nothing if to is nil.
-func (b *Balancer) keepReport(ctx context.Context, to *reports.Reporter) {
+func (b *Balancer) keepReport(ctx context.Context, to *publish.Reporter) {
 	if to == nil {
 		return
 	}
@@ -162,7 +161,7 @@ func (b *Balancer) keepReport(ctx context.Context, to *reports.Reporter) {
 		}
 		return key, value
 	}
-	b.lease.Keep(ctx, to, lease.Source{Current: current, Changed: b.seenChanged, Interval: reportInterval})
+	b.lease.Keep(ctx, to, publish.Source{Current: current, Changed: b.seenChanged, Interval: reportInterval})
 }
 
 // withShortFaults gives each fault an equal share of the budget.

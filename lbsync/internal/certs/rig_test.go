@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/timing"
 	"rollcall/registry/client"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/internal/security/sitekeys"
 )
 

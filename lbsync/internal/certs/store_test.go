@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
 	"rollcall/internal/security/sitekeys"
 	"rollcall/registry/client"
 )

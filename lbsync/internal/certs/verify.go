@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
 )
 
 // A tlsPort serves one certificate for all names, whatever the outlet says.

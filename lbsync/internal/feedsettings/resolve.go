@@ -5,12 +5,12 @@ import (
 	"net/url"
 	"strings"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
-	"rollcall/lbsync/internal/overlay"
+	"rollcall/lbsync/internal/settings"
 )
 
-// readers is the [overlay.Resolver] for the programs that poll the feeds.
+// readers is the [settings.Resolver] for the programs that poll the feeds.
 type readers struct {
 	traefik, envoy bool
 	hasRouters     bool
@@ -46,11 +46,11 @@ type service struct {
 }
 
 func newService(name string, own config.Service, wanted setting.Values) service {
-	chosen := overlay.Resolve(name, own, wanted)
+	chosen := settings.Resolve(name, own, wanted)
 	if own.Verbatim { // That protects a backend in a file. Only its pool is shared with the feeds.
 		failOpen := chosen[setting.FailOpen]
 		own.Verbatim = false
-		chosen = overlay.Resolve(name, own, wanted)
+		chosen = settings.Resolve(name, own, wanted)
 		chosen[setting.FailOpen] = failOpen
 	}
 	return service{name: name, wanted: wanted, chosen: chosen}

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 )
 

@@ -9,11 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/internal/overlay"
-	"rollcall/lbsync/reports"
+	"rollcall/lbsync/internal/publish"
+	"rollcall/lbsync/internal/settings"
 )
 
 // readerAge is how long a reader counts after its latest poll. A look with curl must not leave a problem in the status.
@@ -23,7 +24,7 @@ const readerAge = time.Minute
 type Settings struct {
 	registry *follow.Settings
 	cfg      atomic.Pointer[config.Config]
-	reporter *overlay.Reporter
+	reporter *settings.Reporter
 	isAlone  bool
 	changed  chan struct{} // one slot
 	polls    *polls
@@ -41,7 +42,7 @@ type polls struct {
 func New(name string, registry *follow.Settings, cfg *config.Config, isAlone bool) *Settings {
 	s := &Settings{
 		registry: registry, isAlone: isAlone, changed: make(chan struct{}, 1), polls: &polls{},
-		reporter: overlay.NewReporter(setting.Report{Name: name, Kind: setting.KindFeed}),
+		reporter: settings.NewReporter(setting.Report{Name: name, Kind: setting.KindFeed}),
 	}
 	s.cfg.Store(cfg)
 	registry.Watch(s.changed)
@@ -57,7 +58,7 @@ func (s *Settings) Inherit(previous *Settings) {
 // SetServices takes a configuration with other directories of wildcards. Call it before their pools are in the feeds.
 func (s *Settings) SetServices(cfg *config.Config) {
 	s.cfg.Store(cfg)
-	follow.Wake(s.changed)
+	notify.Wake(s.changed)
 }
 
 // ForTraefik records a poll, and returns the values for its feed by service. Services that nobody has given a setting are left out.
@@ -87,13 +88,13 @@ func (s *Settings) NoteEnvoy() {
 // NoteReader records a request for any feed.
 func (s *Settings) NoteReader() {
 	s.polls.anyFeed.Store(true)
-	follow.Wake(s.changed)
+	notify.Wake(s.changed)
 }
 
 // BeginReport has an lbsync with targets report about its feeds too.
 func (s *Settings) BeginReport() {
 	s.polls.needReport.Store(true)
-	follow.Wake(s.changed)
+	notify.Wake(s.changed)
 }
 
 // readers expects Traefik at an lbsync that has only feeds, until somebody reads one.
@@ -107,7 +108,7 @@ func (s *Settings) readers() readers {
 }
 
 // Run reports until ctx ends. The reporter may be nil.
-func (s *Settings) Run(ctx context.Context, to *reports.Reporter) {
+func (s *Settings) Run(ctx context.Context, to *publish.Reporter) {
 	for !s.isAlone && !s.polls.needReport.Load() {
 		select {
 		case <-s.changed:
@@ -129,9 +130,9 @@ func (s *Settings) planFor(ctx context.Context, r readers, cfg *config.Config) {
 	if r.traefik || r.envoy {
 		names = slices.Collect(maps.Keys(cfg.Services))
 	}
-	planner := overlay.NewPlanner(r, "", names, cfg)
+	planner := settings.NewPlanner(r, "", names, cfg)
 	for ctx.Err() == nil && r == s.readers() && cfg == s.cfg.Load() {
-		s.reporter.Observe(overlay.Observation{Plan: planner.Plan(s.registry.Snapshot())})
+		s.reporter.Observe(settings.Observation{Plan: planner.Plan(s.registry.Snapshot())})
 		select {
 		case <-s.changed:
 		case <-time.After(readerAge / 10):

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/lbtest"

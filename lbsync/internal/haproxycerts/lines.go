@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/internal/certs"
 )
 

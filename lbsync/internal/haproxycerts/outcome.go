@@ -3,7 +3,7 @@ package haproxycerts
 import (
 	"fmt"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/internal/certs"
 )
 

@@ -10,10 +10,10 @@ import (
 	"fmt"
 	"os"
 
-	"rollcall/internal/fleet/https"
+	"rollcall/internal/base/text"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/certs"
-	"rollcall/lbsync/pool"
 )
 
 // attempts is how many workers one Sync tries, if reloads replace them.
@@ -72,7 +72,7 @@ func newContent(hasDirectory bool) content {
 
 // Sync implements [certs.Outlet].
 func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, error) {
-	if !pool.ConsistsOf(string(goal.Dir), "/._-") {
+	if !text.ConsistsOf(string(goal.Dir), "/._-") {
 		return certs.Outcome{}, fmt.Errorf("HAProxy's rules cannot name %q; use a path of letters, digits and /._- for tls.cacert", goal.Dir)
 	}
 	if err := os.MkdirAll(goal.Dir.Certs(), 0o700); err != nil {

@@ -21,14 +21,14 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/balancers"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/lbtest"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/setup"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/text"
 	"rollcall/lbsync/internal/certs"
-	"rollcall/lbsync/pool"
 )
 
 // A table is the name of a map or ACL file.
@@ -33,7 +33,7 @@ type entries map[string]string
 
 func tablesOf(goal certs.Goal) map[table]entries {
 	all := map[table]entries{challenges: {}, redirects: {}, scriptNames: {}}
-	if goal.Thumbprint != "" && pool.ConsistsOf(goal.Thumbprint, "_-") { // It becomes a part of commands.
+	if goal.Thumbprint != "" && text.ConsistsOf(goal.Thumbprint, "_-") { // It becomes a part of commands.
 		for _, name := range goal.Challenges {
 			all[challenges][string(name)] = goal.Thumbprint
 		}

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/https/httpstest"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/haproxycerts"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/route/haproxyrules"
 )
 
 // maxPatterns is how many of a rule's patterns become sample requests.

@@ -4,8 +4,8 @@ import (
 	"regexp"
 	"strings"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/route/haproxyrules"
 )
 
 // A request is a sample that matches a route, on its way through the rules.

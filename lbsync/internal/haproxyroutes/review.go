@@ -8,8 +8,8 @@ import (
 	"crypto/x509"
 	"slices"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/internal/security/tlsfiles/tlstest"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxyconf"

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rollcall/internal/fleet/route/haproxyrules"
+	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 )
 
 // A fate is what a listener does with all requests of a route. In the zero value, some may reach the route's target.

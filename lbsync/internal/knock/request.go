@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/httpprobe"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 )

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 )
 
 // Each reload of nginx closes the idle connections of its clients, and a request that is on its way then is lost. So in churn, a reload waits

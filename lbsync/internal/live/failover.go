@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/timing"
 )
 

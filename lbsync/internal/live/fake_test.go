@@ -7,9 +7,9 @@ import (
 	"net/netip"
 	"testing"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )

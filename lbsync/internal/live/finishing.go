@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/lbsync/drain"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/serving"
 	"rollcall/lbsync/timing"
 )

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/lbsync/drain"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
-	"rollcall/lbsync/reports"
 	"rollcall/lbsync/serving"
 )
 

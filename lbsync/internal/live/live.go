@@ -6,8 +6,8 @@ import (
 	"context"
 	"net/netip"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 )
 

@@ -3,7 +3,7 @@ package nginxconf
 import (
 	"time"
 
-	"rollcall/lbsync/pool"
+	"rollcall/internal/model/pool"
 )
 
 // These count for a server line without max_fails and fail_timeout.

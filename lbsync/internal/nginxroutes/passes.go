@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/internal/nginxconf"
 )
 

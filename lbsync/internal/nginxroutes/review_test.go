@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/route/routetest"
+	"rollcall/internal/model/route"
+	"rollcall/internal/test/routetest"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
 	"rollcall/lbsync/lbtest"

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/lbsync/internal/nginxconf"
 )
 

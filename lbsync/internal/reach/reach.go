@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/lbsync/follow"
+	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/internal/knock"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 )
 
@@ -74,7 +74,7 @@ func (c *Checker) Set(subjects []Subject) {
 		h := previous[s.Place]
 		if h == nil {
 			h = &host{}
-			follow.Wake(c.added)
+			notify.Wake(c.added)
 		}
 		h.Subject = s
 		h.verdict = h.judge()
@@ -168,7 +168,7 @@ func (c *Checker) probe(ctx context.Context, at Place, changed chan<- struct{}) 
 	h.record(time.Now(), err)
 	if next := h.judge(); next != h.verdict {
 		h.verdict = next
-		follow.Wake(changed)
+		notify.Wake(changed)
 	}
 }
 

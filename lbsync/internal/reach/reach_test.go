@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/internal/procs"
-	"rollcall/lbsync/pool"
 	"rollcall/lbsync/serving"
 )
 

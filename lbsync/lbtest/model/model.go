@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"rollcall/internal/fleet/https"
-	"rollcall/internal/fleet/route"
-	"rollcall/internal/fleet/setting"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/setting"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/certs"
-	"rollcall/lbsync/internal/overlay"
-	"rollcall/lbsync/pool"
+	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/serving"
 )
 
@@ -123,7 +123,7 @@ type resolver struct{}
 func (resolver) Revision() uint64 { return 0 }
 
 func (resolver) Resolve(service string, own config.Service, wanted setting.Values) setting.States {
-	return overlay.Resolve(service, own, wanted)
+	return settings.Resolve(service, own, wanted)
 }
 
 // An outlet takes certificates without a reload. It has no port, so lbsync takes its word for what it serves.

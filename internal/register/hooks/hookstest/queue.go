@@ -18,11 +18,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
-	"rollcall/internal/fleet/machines"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/hooks"
 	"rollcall/internal/server/node/nodetest"
-	"rollcall/lbsync/config"
-	"rollcall/lbsync/drain"
 	"rollcall/lbsync/lbtest"
 	"rollcall/metrics"
 	"rollcall/registry/client"
@@ -102,7 +102,7 @@ func (s *site) read(toAWS, toRegistry *wire, change func(*hooks.Queue)) (stop fu
 		s.t.Fatal(err)
 	}
 	q := &hooks.Queue{
-		URL: s.queue, Machines: &machines.Machines{Client: c, Reports: config.DefaultReport}, DrainTimeout: patient, LaunchTimeout: patient,
+		URL: s.queue, Machines: &machines.Machines{Client: c, Reports: dirs.Reports}, DrainTimeout: patient, LaunchTimeout: patient,
 		Lock: 3 * time.Second, Places: hooks.Places, AWS: s.aws.Config.Copy(), Log: slog.New(slog.DiscardHandler),
 	}
 	q.AWS.HTTPClient = link{toAWS, s.aws.Config.HTTPClient.Do}

@@ -13,11 +13,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/test/bench/measure"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/lbtest/ports"
-	"rollcall/lbsync/pool"
 )
 
 const (

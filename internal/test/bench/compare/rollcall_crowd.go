@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
-	"rollcall/internal/security/pki"
 	"rollcall/internal/test/bench/measure"
 	"rollcall/registry/client"
 )

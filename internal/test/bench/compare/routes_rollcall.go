@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"rollcall/internal/fleet/route"
+	"rollcall/internal/model/route"
 	"rollcall/registry/client"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"rollcall/internal/security/pki"
+	"rollcall/internal/model/pki"
 )
 
 const (

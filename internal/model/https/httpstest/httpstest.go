@@ -1,0 +1,68 @@
+// Package httpstest makes certificates for visitors, for tests.
+package httpstest
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"time"
+
+	"rollcall/internal/model/https"
+)
+
+// A Pair is a certificate with its private key.
+type Pair struct {
+	Cert *x509.Certificate
+	Key  crypto.Signer
+}
+
+// NewCA returns a root that is valid at any time that a test uses.
+func NewCA(name string) Pair {
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, NotBefore: time.Unix(0, 0), NotAfter: time.Unix(0, 0).AddDate(200, 0, 0),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	}
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	return Pair{template, key}.sign(template, key)
+}
+
+// Issue returns a leaf that this CA has signed.
+func (p Pair) Issue(start, end time.Time, names ...string) Pair {
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: names[0]}, DNSNames: names, NotBefore: start, NotAfter: end,
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	return p.sign(template, must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))
+}
+
+func (p Pair) sign(template *x509.Certificate, key crypto.Signer) Pair {
+	der := must(x509.CreateCertificate(rand.Reader, template, p.Cert, key.Public(), p.Key))
+	return Pair{must(x509.ParseCertificate(der)), key}
+}
+
+// CertPEM returns the certificate's file.
+func (p Pair) CertPEM() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Cert.Raw})
+}
+
+// KeyPEM returns the key's file.
+func (p Pair) KeyPEM() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(p.Key))})
+}
+
+// Stored returns the certificate as the registry would have it, with a key that nobody can decrypt.
+func (p Pair) Stored(origin https.Origin) *https.Certificate {
+	key := &pem.Block{Type: https.SealedKey, Bytes: []byte("sealed")}
+	return &https.Certificate{Chain: []*x509.Certificate{p.Cert}, Key: key, Origin: origin}
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}

@@ -1,0 +1,141 @@
+package https
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"rollcall/internal/model/route"
+)
+
+// A Site is a name, and what the cluster should do about it.
+type Site struct {
+	Name Name
+	Mode Mode
+	// Routes are the valid routes with this domain name.
+	Routes []route.Route
+	// Certificate is the one to serve, and Key is where the registry has it. It is nil for none, and has expired only if no other is valid.
+	Certificate *Certificate
+	Key         string
+	// Err says why a stored value is unusable.
+	Err error
+	// IsAdded is true if an operator has asked for its certificate by name, so that it needs no route.
+	IsAdded bool
+	// IsManaged is true if nodes order and renew its certificate, and load balancers answer its challenges.
+	IsManaged bool
+	// IsExpected is true if visitors should get HTTPS, so that a missing or expired certificate is a problem.
+	IsExpected bool
+	// Redirects is true if a load balancer that serves it should redirect plain HTTP.
+	Redirects bool
+}
+
+// Sites are sorted by name.
+type Sites []Site
+
+// Find returns the site with exactly that name.
+func (all Sites) Find(name Name) (Site, bool) {
+	i, found := slices.BinarySearchFunc(all, name, func(s Site, name Name) int { return cmp.Compare(s.Name, name) })
+	if !found {
+		return Site{}, false
+	}
+	return all[i], true
+}
+
+// Sites returns each name that has a route or a certificate, or was added. It returns none in a cluster without HTTPS.
+func (s *State) Sites(routes route.Entries, now time.Time) Sites {
+	if !s.IsUsed() {
+		return nil
+	}
+	routed := map[Name][]route.Route{}
+	for e := range routes.Visible {
+		if e.Fault == (route.Fault{}) {
+			name := Name(e.Name.Host())
+			routed[name] = append(routed[name], e.Route)
+		}
+	}
+	uploads := s.uploadsByName()
+	names := slices.Collect(maps.Keys(routed))
+	names = slices.AppendSeq(names, maps.Keys(uploads))
+	names = slices.AppendSeq(names, maps.Keys(s.Uploaded))
+	names = slices.AppendSeq(names, maps.Keys(s.Issued))
+	names = slices.AppendSeq(names, maps.Keys(s.Added))
+	slices.Sort(names)
+
+	var all Sites
+	for _, name := range slices.Compact(names) {
+		site := Site{Name: name, Mode: s.ModeOf(name), Routes: routed[name], Err: cmp.Or(s.Uploaded[name].Err, s.Issued[name].Err)}
+		s.chooseCertificate(&site, slices.Concat(uploads[name], uploads[name.Wildcard()]), now)
+		s.decide(&site, now)
+		all = append(all, site)
+	}
+	return all
+}
+
+// A candidate is a certificate with its key in the registry.
+type candidate struct {
+	*Certificate
+	key string
+}
+
+// uploadsByName returns the uploads that list each name, the latest first.
+func (s *State) uploadsByName() map[Name][]candidate {
+	var all []candidate
+	for name, stored := range s.Uploaded {
+		if stored.Certificate != nil {
+			all = append(all, candidate{stored.Certificate, name.Key(UploadedDir)})
+		}
+	}
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(b.Stored.Compare(a.Stored), cmp.Compare(a.key, b.key)) })
+	byName := map[Name][]candidate{}
+	for _, c := range all {
+		for _, name := range NamesOf(c.Leaf()) {
+			byName[name] = append(byName[name], c)
+		}
+	}
+	return byName
+}
+
+// chooseCertificate takes the first valid one: an upload with the name, an uploaded wildcard, and then the CA's.
+func (s *State) chooseCertificate(site *Site, candidates []candidate, now time.Time) {
+	if issued := s.Issued[site.Name].Certificate; issued != nil {
+		candidates = append(candidates, candidate{issued, site.Name.Key(IssuedDir)})
+	}
+	if len(candidates) == 0 {
+		return
+	}
+	firstValid := slices.IndexFunc(candidates, func(c candidate) bool { return IsValid(c.Leaf(), now) })
+	chosen := candidates[max(firstValid, 0)]
+	site.Certificate = chosen.Certificate
+	site.Key = chosen.key
+}
+
+func (s *State) decide(site *Site, now time.Time) {
+	if site.Mode == Off {
+		return
+	}
+	issued := s.Issued[site.Name]
+	hasCertificate := site.Certificate != nil
+	isUploaded := hasCertificate && site.Certificate.IsUploaded
+	isCovered := isUploaded && IsValid(site.Certificate.Leaf(), now)
+	site.IsAdded = !issued.IsRemoved && (s.Added[site.Name] || issued.Certificate != nil && !issued.Certificate.IsForRoute)
+	isForRoute := s.IsEnabled && site.routesAskForCertificate() && !isCovered && !issued.IsRemoved
+	site.IsManaged = (site.IsAdded || isForRoute) && s.CanOrder() && site.Name.CheckOrderable(s.CA) == nil
+	site.IsExpected = site.IsManaged || isUploaded || hasCertificate && len(site.Routes) > 0
+	if hasCertificate && site.IsExpected && site.Mode == On {
+		site.Redirects = s.Confirmed[site.Name] || site.Certificate.IsFromScript()
+	}
+}
+
+// routesAskForCertificate is false for hosts' routes, which could exhaust the CA's limits, and if another ACME client gets the challenges.
+func (s Site) routesAskForCertificate() bool {
+	isOperators := func(r route.Route) bool { return !r.FromHost }
+	isChallenge := func(r route.Route) bool { return !r.FromHost && r.Name.IsChallenge() }
+	return slices.ContainsFunc(s.Routes, isOperators) && !slices.ContainsFunc(s.Routes, isChallenge)
+}
+
+// IsFor reports whether a load balancer with some limits has the site: it does unless it refuses all of its routes.
+func (s Site) IsFor(limits route.Limits) bool {
+	isAllowed := func(r route.Route) bool { return limits.Check(r) == route.Fault{} }
+	return len(limits) == 0 || len(s.Routes) == 0 || slices.ContainsFunc(s.Routes, isAllowed)
+}

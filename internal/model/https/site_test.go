@@ -1,0 +1,146 @@
+package https_test
+
+import (
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/route"
+)
+
+const (
+	shop     https.Name = "shop.example.com"
+	wildcard https.Name = "*.example.com"
+	day                 = 24 * time.Hour
+)
+
+var (
+	today  = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	testCA = httpstest.NewCA("test")
+)
+
+type keys = map[string]string
+
+func stored(origin https.Origin, daysLeft int, names ...string) string {
+	return testCA.Issue(today.Add(-60*day), today.AddDate(0, 0, daysLeft), names...).Stored(origin).Text()
+}
+
+// describe returns the key of a site's certificate, and a word for each decision.
+func describe(site https.Site) string {
+	words := []string{strings.TrimPrefix(site.Key, dirs.HTTPS+"/")}
+	for i, isSo := range []bool{site.IsManaged, site.IsExpected, site.Redirects, site.Err != nil} {
+		if isSo {
+			words = append(words, []string{"managed", "expected", "redirects", "invalid"}[i])
+		}
+	}
+	return strings.TrimSpace(strings.Join(words, " "))
+}
+
+func TestSiteDecisions(t *testing.T) {
+	upload := https.Origin{Stored: today, IsUploaded: true}
+	var (
+		script       = keys{https.EmailKey: "ops@example.com", https.CAKey: https.LetsEncrypt}
+		enabled      = keys{https.EmailKey: "ops@example.com", https.CAKey: https.LetsEncrypt, https.EnabledKey: https.Yes}
+		routed       = keys{route.Name(shop).Key(): "web"}
+		byHost       = keys{route.Name(shop).HostKey(): "web"}
+		ownClient    = keys{route.Name(shop + "/.well-known/acme-challenge").Key(): "certbot"}
+		added        = keys{shop.Key(https.AddedDir): https.Yes}
+		confirmed    = keys{shop.Key(https.ConfirmedDir): https.Yes}
+		removed      = keys{shop.Key(https.IssuedDir): https.Removed}
+		issued       = keys{shop.Key(https.IssuedDir): stored(https.Origin{Stored: today, IsForRoute: true}, 30, string(shop))}
+		byLego       = keys{shop.Key(https.IssuedDir): stored(https.Origin{}, 30, string(shop))}
+		misplaced    = keys{shop.Key(https.IssuedDir): stored(https.Origin{}, 30, "other.example.com")}
+		uploaded     = keys{shop.Key(https.UploadedDir): stored(upload, 30, string(shop))}
+		covered      = keys{wildcard.Key(https.UploadedDir): stored(upload, 30, string(wildcard))}
+		coverExpired = keys{wildcard.Key(https.UploadedDir): stored(upload, -1, string(wildcard))}
+		domainOff    = keys{wildcard.Key(https.ModesDir): "off"}
+	)
+	mode := func(mode https.Mode) keys { return keys{shop.Key(https.ModesDir): string(mode)} }
+	for _, c := range []struct {
+		name string
+		keys []keys
+		want string
+	}{
+		{"no HTTPS", []keys{routed}, ""},
+		{"a route", []keys{enabled, routed}, "managed expected"},
+		{"a host's route", []keys{enabled, byHost}, ""},
+		{"an added route of a host", []keys{enabled, byHost, added}, "managed expected"},
+		{"a route with its own ACME client", []keys{enabled, routed, ownClient}, ""},
+		{"a route before enable", []keys{script, routed}, ""},
+		{"the script's name", []keys{script, byLego}, "certs/shop.example.com managed expected redirects"},
+		{"not served everywhere", []keys{enabled, routed, issued}, "certs/shop.example.com managed expected"},
+		{"served everywhere", []keys{enabled, routed, issued, confirmed}, "certs/shop.example.com managed expected redirects"},
+		{"behind a CDN", []keys{enabled, routed, issued, confirmed, mode(https.NoRedirect)}, "certs/shop.example.com managed expected"},
+		{"exempt", []keys{enabled, routed, issued, confirmed, mode(https.Off)}, "certs/shop.example.com"},
+		{"an exempt domain", []keys{enabled, routed, domainOff}, ""},
+		{"an exception in it", []keys{enabled, routed, domainOff, mode(https.On)}, "managed expected"},
+		{"a removed route", []keys{enabled, issued, confirmed}, "certs/shop.example.com"},
+		{"a removed certificate", []keys{enabled, routed, added, removed, confirmed}, ""},
+		{"another name's certificate", []keys{enabled, routed, misplaced}, "managed expected invalid"},
+		{"a wildcard", []keys{enabled, routed, issued, covered}, "uploaded/*.example.com expected"},
+		{"an exact upload", []keys{routed, covered, uploaded}, "uploaded/shop.example.com expected"},
+		{"an expired wildcard", []keys{enabled, routed, coverExpired}, "uploaded/*.example.com managed expected"},
+		{"its replacement", []keys{enabled, routed, coverExpired, issued}, "certs/shop.example.com managed expected"},
+	} {
+		values := keys{}
+		for _, part := range c.keys {
+			maps.Copy(values, part)
+		}
+		var routes route.Entries
+		for key, value := range values {
+			if relative, isRoute := strings.CutPrefix(key, dirs.Routes+"/"); isRoute {
+				routes = routes.Set(route.ParseEntry(relative, value))
+			}
+		}
+		site, _ := https.NewState(values, nil).Sites(routes, today).Find(shop)
+		if got := describe(site); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOrderableNames(t *testing.T) {
+	const private = "https://ca.internal/directory"
+	for _, c := range []struct {
+		name https.Name
+		ca   string
+		want bool
+	}{
+		{shop, https.LetsEncrypt, true},
+		{"admin.internal", https.LetsEncrypt, false},
+		{"admin.internal", private, true},
+		{wildcard, private, false},
+		{"10.0.0.6", private, false},
+		{"localhost", private, false},
+	} {
+		if err := c.name.CheckOrderable(c.ca); (err == nil) != c.want {
+			t.Errorf("%s at %s: %v", c.name, c.ca, err)
+		}
+	}
+}
+
+func TestIncompleteValuesAreInvalid(t *testing.T) {
+	pair := testCA.Issue(today, today.Add(day), string(shop))
+	whole := pair.Stored(https.Origin{Stored: today}).Text()
+	for name, value := range map[string]string{
+		"empty":       "",
+		"no key":      string(pair.CertPEM()),
+		"a plain key": string(pair.CertPEM()) + string(pair.KeyPEM()),
+		"truncated":   whole[:len(whole)-5],
+	} {
+		if _, err := https.ParseCertificate(value); err == nil {
+			t.Errorf("%s: accepted", name)
+		}
+	}
+}
+
+func TestExampleOfNameIsValid(t *testing.T) {
+	_, err := https.ParseName("https://shop.example.com/")
+	if err == nil || !strings.HasSuffix(err.Error(), "like shop.example.com") {
+		t.Errorf("got %v, want an example without a path", err)
+	}
+}

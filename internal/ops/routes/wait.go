@@ -1,0 +1,174 @@
+package routes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+)
+
+// firstCheckWait is how long a command without a wait gives the first check of a new host.
+const firstCheckWait = 5 * time.Second
+
+// A waiter follows the load balancers before and after one change, within one time limit.
+type waiter struct {
+	Operator
+	*wait.Rollout
+	wanted   route.Route // without a target for a removal
+	vanished []wait.Answer
+
+	checks *wait.Checks
+	// serving are the load balancers of the services with a share.
+	serving []hoststate.Balancer
+}
+
+func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.Target) *waiter {
+	var keys []string
+	if o.Wait > 0 {
+		keys = []string{name.Key(), route.ReportDir(o.Reports), reports.MemberDir(o.Reports), dirs.Checks}
+	}
+	return &waiter{
+		Operator: o, Rollout: wait.NewRollout(ctx, o.Source, cmp.Or(o.Wait, firstCheckWait), o.Progress, keys...),
+		wanted: route.Route{Name: name, Target: target}, checks: wait.NewChecks(o.Source, o.Wait),
+	}
+}
+
+// read returns the one route, with the reports.
+func (w *waiter) read(ctx context.Context) (*snapshot.Routes, error) {
+	v, err := w.ReadNamedRoutes(ctx, w.wanted.Name)
+	if err == nil {
+		w.vanished = w.Census.Update(ctx, w.Source, present(v))
+	}
+	return v, err
+}
+
+// awaitReady returns a state in which the route passes all checks.
+func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes, err error) {
+	var o objection
+	check := func(ctx context.Context) (bool, error) {
+		next, err := w.read(ctx)
+		if err != nil {
+			return false, err
+		}
+		var found objection
+		if e, _ := next.Entries.Find(w.wanted.Name); !force && e.Route != w.wanted {
+			if found, err = w.objection(ctx, next); err != nil {
+				return false, err
+			}
+		}
+		v, o = next, found
+		return o.text == "" || o.lasts || w.Wait == 0 && !o.passes, nil
+	}
+	done, err := check(ctx)
+	if err == nil && !done {
+		if !o.isRoutine {
+			w.printf("Waiting to set the route: %s", o.text)
+		}
+		_, err = w.Until(ctx, w.Deadline, check)
+	}
+	if err == nil && o.text != "" {
+		err = refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text+o.fix)
+	}
+	return v, err
+}
+
+// objection returns why the route should not be written now. The hosts are asked only once the load balancers are ready.
+func (w *waiter) objection(ctx context.Context, v *snapshot.Routes) (objection, error) {
+	found, err := w.object(ctx, v, w.wanted, w.Wait > 0)
+	if err != nil || found.text != "" {
+		return found, err
+	}
+	lack, err := w.lacksCheck(ctx)
+	return objection{text: lack, isRoutine: true}, err
+}
+
+// awaitApplied returns when all load balancers have confirmed a change.
+func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
+	if w.Wait == 0 {
+		return nil
+	}
+	id := drain.NewID()
+	s, err := w.AwaitAnswers(ctx, change.Name.QuestionKey(id), func(ctx context.Context) (wait.Standing, error) {
+		v, err := w.read(ctx)
+		if err != nil {
+			return wait.Standing{}, err
+		}
+		s := w.assess(v, id, change)
+		if s.Reasons == "" {
+			s.IsUnknown = false
+			s.Reasons, err = w.lacksCheck(ctx)
+		}
+		return s, err
+	})
+	goal := "served everywhere"
+	if change.Target == (route.Target{}) {
+		goal = "removed everywhere"
+	}
+	if err == nil {
+		err = s.Err("route "+string(change.Name), goal, w.Wait)
+	}
+	if err != nil && change.Undo != "" {
+		return fmt.Errorf("%w\nTo undo: %s", err, change.Undo)
+	}
+	return err
+}
+
+// assess judges the reports, and prints what is new.
+func (w *waiter) assess(v *snapshot.Routes, question string, change Change) wait.Standing {
+	if reason := overwritten(v, change); reason != "" {
+		return wait.Standing{Reasons: reason, IsHopeless: true}
+	}
+	answers, unrelated, isRejected := slices.Clone(w.vanished), 0, false
+	for _, b := range v.Reports {
+		r := judge(b, question, w.wanted)
+		if answers, isRejected = append(answers, r.Answer), isRejected || r.isRejected; r.isUnrelated {
+			unrelated++
+		}
+		if fault := b.FaultOf(change.Name); fault.Reason.IsWarning() {
+			w.PrintOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
+		}
+	}
+	for _, m := range v.Silent {
+		answers = append(answers, wait.Silent(m))
+	}
+	for _, a := range answers {
+		if a.IsMet || a.IsUnknown {
+			w.PrintOnce(a.String())
+		}
+	}
+	switch {
+	case len(answers) == 0:
+		return wait.Standing{Reasons: "no load balancer takes routes; see " + DocTurnOn}
+	case unrelated == len(answers):
+		const reason = "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits
+		return wait.Standing{Reasons: reason, IsHopeless: true}
+	}
+	reasons, areUnknown := wait.Unmet(answers)
+	return wait.Standing{Reasons: strings.Join(reasons, "; "), IsUnknown: areUnknown, IsHopeless: isRejected}
+}
+
+// overwritten says what the registry has in place of a change; empty if it has the change.
+func overwritten(v *snapshot.Routes, c Change) string {
+	switch e, found := v.Entries.Find(c.Name); {
+	case e.Target == c.Target && !e.FromHost && e.Fault == route.Fault{}:
+		return ""
+	case e.FromHost && c.Target == route.Target{}:
+		return fmt.Sprintf("a host of %s has created it again; remove the route from that host's settings first", e.Target)
+	case e.Target == c.Previous && e.Fault == route.Fault{}:
+		return "the registry has the previous state again: somebody else has undone the change, or a node failed before replicating it"
+	case !found:
+		return "somebody else has removed it"
+	default:
+		return "somebody else has changed it to " + cmp.Or(e.Target.String(), "an invalid target")
+	}
+}

@@ -1,0 +1,127 @@
+package services
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/setting"
+)
+
+// A result is how far one load balancer has a change.
+type result struct {
+	wait.Answer
+	// isUnrelated is true if it does not have the service. isFinal is true if waiting does not help.
+	isUnrelated, isFinal bool
+	// isPending is true if it is about to answer.
+	isPending bool
+	// refusals has one line for each edit that it needs.
+	refusals []string
+}
+
+// judge reads the answer to a question.
+func judge(b setting.Report, question string, wanted setting.Values) result {
+	answer, answered := b.Answers[question]
+	isCurrent := answered && hasSeen(answer, wanted)
+	refusals := refusalsOf(answer.States, wanted)
+	r := result{Answer: wait.Answer{Identity: identityOf(b)}}
+	switch {
+	case answered && len(answer.States) == 0:
+		r.IsMet = true
+		r.isUnrelated = true
+		r.Text = "does not have this service"
+	case !isCurrent && b.Error != "":
+		r.Text = notApplied(b)
+	case !answered:
+		r.isPending = true
+		r.Text = hoststate.Verdict{Reason: hoststate.Unanswered}.String()
+	case !isCurrent:
+		r.isPending = true
+		r.Text = "still has the previous settings"
+	case len(refusals) > 0:
+		r.isFinal = true
+		r.refusals = refusals
+		r.Text = strings.Join(refusals, "; ")
+	case b.Unverified && !b.Stopped && !answer.AwaitsHost && b.Kind != setting.KindFeed:
+		r.IsUnknown = true
+		r.isFinal = true
+		r.Text = isUnverified
+	default:
+		r.IsMet = true
+		r.Text = confirmation(b, answer, wanted)
+	}
+	return r
+}
+
+const isUnverified = "its file has the settings, but lbsync cannot see whether it runs that file"
+
+// hasSeen reports whether an answer was made from the wanted values, as far as its lbsync knows their names.
+func hasSeen(answer setting.Answer, wanted setting.Values) bool {
+	for name, value := range wanted {
+		s, isKnown := answer.States[name]
+		if isKnown && (answer.Registry[name] != value || value == "" && s.Source == setting.FromRegistry) {
+			return false
+		}
+	}
+	return true
+}
+
+// refusalsOf names the settings that need the same edit together.
+func refusalsOf(states setting.States, wanted setting.Values) []string {
+	var refusals []string
+	var edits findings
+	for _, name := range namesOf(wanted) {
+		switch s, isKnown := states[name]; {
+		case wanted[name] == "":
+		case !isKnown:
+			refusals = append(refusals, fmt.Sprintf("its lbsync does not know %s; upgrade it", name))
+		case s.Ignored != "":
+			edits.add(string(name)+" "+s.Ignored, s.Help)
+		}
+	}
+	for _, line := range edits.lines() {
+		refusals = append(refusals, "does not follow "+line)
+	}
+	return refusals
+}
+
+func confirmation(b setting.Report, answer setting.Answer, wanted setting.Values) string {
+	var values []string
+	for _, name := range namesOf(wanted) {
+		switch s := answer.States[name]; {
+		case s.Help != "":
+			values = append(values, fmt.Sprintf("%s %s (%s)", name, cmp.Or(s.Value, "unset"), s.Help))
+		case s.Source == setting.FromRegistry:
+			values = append(values, string(name)+" "+s.Value)
+		case slices.Contains(setting.Names, name):
+			values = append(values, string(name)+" "+describe(s))
+		}
+	}
+	list := cmp.Or(strings.Join(values, ", "), "the service")
+	switch {
+	case b.Stopped:
+		return "is stopped; it has the change when it starts"
+	case answer.AwaitsHost:
+		return "will run " + list + " with the first host"
+	case b.Kind == setting.KindFeed:
+		return "offers " + list + "; its readers cannot be seen"
+	}
+	return "runs " + list
+}
+
+func ignores(name setting.Name, s setting.State) string {
+	return fmt.Sprintf("does not follow %s %s: %s", name, s.Ignored, s.Help)
+}
+
+func notApplied(b setting.Report) string { return "cannot apply changes: " + b.Error }
+
+// describe returns a value with its source.
+func describe(s setting.State) string {
+	if s.Value == "" && s.Source == setting.FromDefault {
+		return "unset"
+	}
+	return fmt.Sprintf("%s (%s)", cmp.Or(s.Value, "unknown"), s.Source)
+}

@@ -1,0 +1,114 @@
+package nginxcerts
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"rollcall/internal/base/atomicfile"
+	"rollcall/lbsync/internal/certs"
+)
+
+// handshakeTime is how long after a reload an old worker may still begin a handshake. nginx's client_header_timeout is usually a minute.
+const handshakeTime = 5 * time.Minute
+
+// writeCopies writes the missing copies for nginx's workers.
+func (d ownDir) writeCopies(files []certs.File) (copyNames, error) {
+	for _, dir := range []string{filepath.Dir(string(d)), string(d), d.file(copiesDir)} {
+		if err := makeSearchable(dir); err != nil {
+			return nil, err
+		}
+	}
+	password, err := d.password()
+	if err != nil {
+		return nil, err
+	}
+	names := copyNames{}
+	for _, f := range files {
+		digest := hmac.New(sha256.New, []byte(password))
+		digest.Write(f.PEM)
+		names[f.Name] = fmt.Sprintf("%.16x.pem", digest.Sum(nil))
+		if err := writeCopy(filepath.Join(d.file(copiesDir), names[f.Name]), f, password); err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name, err)
+		}
+	}
+	return names, nil
+}
+
+// makeSearchable creates a directory, and lets everybody pass through it, whatever the umask.
+func makeSearchable(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	info, err := os.Stat(dir)
+	if err != nil || info.Mode()&0o011 == 0o011 {
+		return err
+	}
+	return os.Chmod(dir, info.Mode()|0o011)
+}
+
+// closedParent returns a directory above d that only root can pass through, or "".
+func (d ownDir) closedParent() string {
+	for dir := string(d); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		var stat syscall.Stat_t
+		err := syscall.Stat(dir, &stat)
+		if err == nil && stat.Uid == 0 && stat.Gid == 0 && stat.Mode&0o001 == 0 {
+			return dir
+		}
+	}
+	return ""
+}
+
+func (d ownDir) password() (string, error) {
+	present, err := os.ReadFile(d.file(passwordFile))
+	if len(present) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return string(present), err
+	}
+	password := rand.Text() + rand.Text()
+	return password, atomicfile.WriteBytes(d.file(passwordFile), []byte(password))
+}
+
+func writeCopy(path string, f certs.File, password string) error {
+	const mode = 0o644
+	info, err := os.Stat(path)
+	if err == nil && info.Mode() == mode {
+		return nil
+	}
+	text, err := encryptPEM(f.PEM, password)
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.WriteBytes(path, text); err != nil {
+		return err
+	}
+	return os.Chmod(path, mode)
+}
+
+// removeUnusedCopies must be called only while nginx needs no reload. It ignores errors, because the next Sync tries again.
+func (o *Outlet) removeUnusedCopies(dir ownDir, used copyNames) {
+	files, _ := os.ReadDir(dir.file(copiesDir))
+	unused := map[string]time.Time{}
+	for _, f := range files {
+		since, isKnown := o.unusedSince[f.Name()]
+		if !isKnown {
+			since = time.Now()
+		}
+		unused[f.Name()] = since
+	}
+	for _, name := range used {
+		delete(unused, name)
+	}
+	for name, since := range unused {
+		if time.Since(since) > handshakeTime {
+			_ = os.Remove(filepath.Join(dir.file(copiesDir), name))
+		}
+	}
+	o.unusedSince = unused
+}

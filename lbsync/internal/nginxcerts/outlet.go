@@ -1,0 +1,108 @@
+// Package nginxcerts gives nginx the certificates for visitors, by files that the operator includes once.
+//
+// A variable selects the certificate, so the operator's own server block serves all names. A block for each name would need a copy of the
+// operator's rules, and with 1,000 names it would add seconds to each check and reload, and so to each change of hosts.
+//
+// With a variable, nginx's unprivileged workers load the certificate at each handshake. They read copies whose keys are encrypted, and
+// inherit the password from the master, which reads it as root. A worker opens a copy twice, for the chain and for the key, so a copy never
+// changes: a renewal writes another one, and needs a reload.
+//
+// Directives that can conflict with the operator's or depend on nginx's version, such as listen, are advice and never part of the files.
+package nginxcerts
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"rollcall/internal/model/https"
+	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/paths"
+)
+
+// Nginx is what an outlet needs from the driver.
+type Nginx struct {
+	// Main is nginx's main file. Upstreams is a file without server blocks for visitors, which need not be read.
+	Main, Upstreams string
+	// Subdir is the name of the outlet's directory in [certs.Dir].
+	Subdir string
+	// Test runs "nginx -t" on a file for the http block. It is nil if lbsync cannot run nginx.
+	Test func(ctx context.Context, path string) error
+	// Process returns [certs.Outcome].Process.
+	Process func(context.Context) string
+}
+
+// An Outlet is nginx as a [certs.Outlet].
+type Outlet struct {
+	nginx  Nginx
+	record *record
+	// unusedSince has the copies that only old workers may still need.
+	unusedSince map[string]time.Time
+	// hasHTTP2Directive is nil until nginx has been asked.
+	hasHTTP2Directive *bool
+}
+
+// New returns an outlet. It writes nothing before the first Sync.
+func New(nginx Nginx) *Outlet { return &Outlet{nginx: nginx, record: recordOf(nginx.Main)} }
+
+// BeginReload must precede each reload. The driver calls confirm if the reload has worked.
+func (o *Outlet) BeginReload() (confirm func()) { return o.record.beginReload() }
+
+// Sync implements [certs.Outlet].
+func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, error) {
+	o.record.writing.Lock()
+	defer o.record.writing.Unlock()
+	dir := o.dirIn(goal.Dir)
+	copies, err := dir.writeCopies(goal.Files)
+	if err != nil {
+		return certs.Outcome{}, fmt.Errorf("copy the certificates for nginx: %w", err)
+	}
+	p := newPlan(goal, copies, newLayout(o.read(dir), dir))
+	if err := dir.writeIncludes(p); err != nil {
+		return certs.Outcome{}, fmt.Errorf("write nginx's files for HTTPS: %w", err)
+	}
+	running, isCurrent, err := o.record.compare(dir.file(recordFile), p.facts())
+	if err != nil {
+		return certs.Outcome{}, fmt.Errorf("record what nginx has loaded: %w", err)
+	}
+	outcome := p.outcome(running)
+	outcome.Process = o.nginx.Process(ctx)
+	outcome.Advice, outcome.Lines = advise(p, func() bool { return o.knowsHTTP2Directive(ctx) })
+	if isCurrent || !outcome.IsConfigured {
+		o.removeUnusedCopies(dir, copies)
+		return outcome, nil
+	}
+	o.unusedSince = nil
+	if outcome.Process != "" {
+		outcome.ReloadReason = "the certificates or names for HTTPS have changed"
+	}
+	return outcome, nil
+}
+
+// NamedIn implements [certs.Outlet].
+func (o *Outlet) NamedIn(path string) string {
+	dir := o.dirIn(certs.Dir(filepath.Dir(filepath.Dir(path))))
+	l := layout{config: o.read(dir)}
+	for _, d := range l.config.Main.All() {
+		if namesCertificate(d) && paths.AreSame(l.pathOf(d), path) {
+			return d.File.Path
+		}
+	}
+	return ""
+}
+
+func (o *Outlet) dirIn(dir certs.Dir) ownDir {
+	return ownDir(filepath.Join(string(dir), o.nginx.Subdir))
+}
+
+// read leaves lbsync's files empty.
+func (o *Outlet) read(dir ownDir) *nginxconf.Config {
+	own := withoutLinks(string(dir))
+	isOperators := func(path string) bool { return path != o.nginx.Upstreams && filepath.Dir(withoutLinks(path)) != own }
+	return nginxconf.ReadSome(o.nginx.Main, isOperators)
+}
+
+// copyNames has the file name of each name's copy. Equal certificates share one.
+type copyNames map[https.Name]string
