@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
@@ -36,7 +37,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	if cfg.Listen == "" || len(s.targets) > 0 && s.follower.Routes == nil {
 		return f
 	}
-	log, dir := o.Logger.With("balancer", route.KindFeed), filepath.Join(s.stateDir, "feeds")
+	log, dir := o.Logger.With("balancer", reports.KindFeed), filepath.Join(s.stateDir, "feeds")
 	if services := s.servicesWithoutTarget(); s.stateDir != "" && len(services)+len(o.Discovery.Prefixes) > 0 {
 		f.saver = newPoolSaver(configfile.PoolsFile(filepath.Join(dir, "pools.json")), services, log)
 	}
@@ -45,7 +46,7 @@ func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	}
 	options := routes.Options{
 		Routes: s.follower.Routes, Expected: s.expectedServices, Delays: o.Timing, Log: log,
-		Report: route.Report{Name: s.name, Kind: route.KindFeed, Limits: cfg.Routes},
+		Report: route.Report{Header: reports.Header{Name: s.name, Kind: reports.KindFeed}, Limits: cfg.Routes},
 	}
 	if f.reports, f.isLazy = len(s.routers) == 0, len(s.targets) > 0; !f.reports {
 		options.Log = slog.New(slog.DiscardHandler) // Each line about a route would come twice.

@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -63,7 +64,7 @@ func (s routedSite) addAppHost(t *testing.T, service, name string) *appHost {
 // reportOfKind returns a report about settings; zero if there is none.
 func (s routedSite) reportOfKind(t *testing.T, kind string) setting.Report {
 	t.Helper()
-	found, err := s.client.Get(t.Context(), setting.ReportDir(dirs.Reports), client.GetOptions{})
+	found, err := s.client.Get(t.Context(), reports.Settings.Dir(dirs.Reports), client.GetOptions{})
 	if err != nil {
 		return setting.Report{}
 	}
@@ -124,11 +125,11 @@ func TestFeedKeepsSettingsWithoutTheRegistry(t *testing.T) {
 	}
 	t.Run("without a reader", func(t *testing.T) {
 		running, _, _ := nodetest.RunLbsync(t, dir)
-		if got := s.askAbout(t, setting.KindFeed, "web")[setting.Protocol]; got.Value != setting.H2C {
+		if got := s.askAbout(t, reports.KindFeed, "web")[setting.Protocol]; got.Value != setting.H2C {
 			t.Errorf("before any reader: %+v", got)
 		}
 		pollFeed(t, running, http.MethodGet, feed.PathPrometheus)
-		if got := s.askAbout(t, setting.KindFeed, "web"); len(got) > 0 {
+		if got := s.askAbout(t, reports.KindFeed, "web"); len(got) > 0 {
 			t.Errorf("with Prometheus alone: %+v", got)
 		}
 	})
@@ -147,16 +148,16 @@ func TestFeedBesideATargetReportsOnlyForItsReaders(t *testing.T) {
 	running, _, reload := nodetest.RunLbsync(t, s.LbsyncDir)
 	pollFeed(t, running, http.MethodGet, feed.PathPrometheus)
 	s.askAbout(t, "nginx", "web")
-	if got := s.reportOfKind(t, setting.KindFeed); got.Name != "" {
+	if got := s.reportOfKind(t, reports.KindFeed); got.Name != "" {
 		t.Errorf("with Prometheus alone: %+v", got)
 	}
 	pollFeed(t, running, http.MethodGet, feed.PathTraefik)
-	if got := s.askAbout(t, setting.KindFeed, "web")[setting.ResponseTimeout]; got.Value != "5m" || got.Ignored != "" {
+	if got := s.askAbout(t, reports.KindFeed, "web")[setting.ResponseTimeout]; got.Value != "5m" || got.Ignored != "" {
 		t.Errorf("with Traefik: %+v", got)
 	}
 	pollFeed(t, running, http.MethodPost, feed.PathDiscovery)
 	reload()
-	got := s.askAbout(t, setting.KindFeed, "web")[setting.ResponseTimeout]
+	got := s.askAbout(t, reports.KindFeed, "web")[setting.ResponseTimeout]
 	if got.Ignored != "5m" || !strings.Contains(got.Help, "timeout: 300s") {
 		t.Errorf("with Envoy: %+v", got)
 	}

@@ -19,11 +19,10 @@ import (
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/publish"
-	"rollcall/lbsync/internal/routes"
 )
 
 // ErrSucceeded is the cause with which to end the context of [Syncer.Run] if another Syncer continues. Then no balancer leaves.
-var ErrSucceeded = routes.ErrSucceeded
+var ErrSucceeded = publish.ErrSucceeded
 
 // reporting tells registries what the balancers serve: the own one, and those of second sites, whose hosts get requests from here, too.
 type reporting struct {

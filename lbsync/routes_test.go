@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -92,7 +93,7 @@ func (s routedSite) syncer(t *testing.T) *lbsync.Syncer {
 // report returns the load balancer's; zero while it does not report.
 func (s routedSite) report(t *testing.T) (report route.Report) {
 	t.Helper()
-	if resp, err := s.client.Get(t.Context(), route.ReportDir(dirs.Reports), client.GetOptions{}); err == nil {
+	if resp, err := s.client.Get(t.Context(), reports.Routes.Dir(dirs.Reports), client.GetOptions{}); err == nil {
 		for _, n := range resp.Node.Nodes {
 			if r, err := route.ParseReport(n.Value); err == nil {
 				report = r

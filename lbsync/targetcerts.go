@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/base/notify"
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/procs"
@@ -30,7 +31,7 @@ func (s *Syncer) addCertificates(t *target, cfg *config.Config, o Options) error
 			Dir: certs.Dir(dir), Registry: s.follower.Certificates, IsOff: isOff, Delays: o.Timing, Log: o.Logger,
 		})
 	}
-	report := https.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}
+	report := https.Report{Header: reports.Header{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}}
 	if t.router != nil {
 		report.Limits = cfg.Routes
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
@@ -27,7 +28,8 @@ func (s *Syncer) addRouter(t *target, cfg *config.Config, o Options) {
 	options := routes.Options{
 		Routes: s.follower.Routes, Expected: s.expectedServices, Delays: o.Timing, Log: t.log,
 		Observe: t.published.seen, Failing: t.conf.Failing,
-		Report: route.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config, Limits: cfg.Routes}, TookEffect: o.servedChanged,
+		Report:     route.Report{Header: reports.Header{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}, Limits: cfg.Routes},
+		TookEffect: o.servedChanged,
 	}
 	options.IsLoaded = t.isLoaded
 	if t.conf.RouteMap != nil {

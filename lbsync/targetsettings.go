@@ -7,6 +7,7 @@ import (
 	"rollcall/internal/base/notify"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
@@ -33,7 +34,7 @@ func (s *Syncer) addSettings(t *target, cfg *config.Config) {
 	t.settings = targetSettings{
 		registry: s.follower.Settings,
 		planner:  settings.NewPlanner(resolver, t.conf.Config, t.conf.Services, cfg),
-		reporter: settings.NewReporter(setting.Report{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}),
+		reporter: settings.NewReporter(reports.Header{Name: s.name, Kind: t.conf.Driver.Kind(), Config: t.conf.Config}),
 	}
 	s.follower.Settings.Watch(t.poolChanged)
 }

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -102,7 +103,7 @@ func (r settingsRig) wantBalance(want setting.State) {
 func (r *rig) settingsReport() setting.Report {
 	for key, text := range r.registry.Reports() {
 		report, err := setting.ParseReport(text)
-		if err == nil && path.Dir(key) == setting.ReportDir(dirs.Reports) {
+		if err == nil && path.Dir(key) == reports.Settings.Dir(dirs.Reports) {
 			return report
 		}
 	}

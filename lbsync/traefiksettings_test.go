@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"rollcall/internal/model/drain"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/setting"
 	"rollcall/internal/server/node/nodetest"
@@ -34,7 +35,7 @@ func startShop(t *testing.T) (s routedSite, one, two *appHost) {
 func (s routedSite) setInTraefik(t *testing.T, service string, name setting.Name, value string) {
 	t.Helper()
 	nodetest.Set(t, s.client, setting.Key(service, name), value)
-	s.askAbout(t, setting.KindFeed, service)
+	s.askAbout(t, reports.KindFeed, service)
 	marker := strings.ToLower(drain.NewID()) + ".test"
 	routetest.Set(t, s.client, route.Name(marker), "marker")
 	s.Await(t, marker+"/", "marker")

@@ -224,9 +224,12 @@ func TestStatusKnowsThePreviousTarget(t *testing.T) {
 			Version: 1, Complete: true, Name: "lb1", Config: "h.cfg", Service: name, Prefix: "/services/" + name, Hosts: []reports.Host{lbtest.HostReport(t, servedFe1)},
 		})
 	}
-	r := route.Report{Name: "lb1", Config: "h.cfg", Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}, Services: []string{"blue", "green"}}
+	r := route.Report{
+		Header: reports.Header{Name: "lb1", Config: "h.cfg"},
+		Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}, Services: []string{"blue", "green"},
+	}
 	counts := traffic.Summary{Name: "lb1", Config: "h.cfg", Services: map[string]traffic.Service{"green": {Verdict: traffic.Failing}}}
-	nodetest.Set(t, f.Client, r.Key(dirs.Reports), r.Text())
+	nodetest.Set(t, f.Client, reports.Routes.Key(dirs.Reports, r.Header), r.Text())
 	nodetest.Set(t, f.Client, counts.Key(dirs.Reports), counts.Text())
 	for _, target := range []string{"blue", "green", "green"} {
 		nodetest.Set(t, f.Client, route.Name("a.test").Key(), target)

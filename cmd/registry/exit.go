@@ -15,9 +15,7 @@ import (
 	"rollcall/internal/cli/settings"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
-	"rollcall/internal/ops/certs"
-	"rollcall/internal/ops/routes"
-	"rollcall/internal/ops/services"
+	"rollcall/internal/ops"
 	"rollcall/internal/security/enroll"
 	"rollcall/lbsync"
 	"rollcall/registry/backup"
@@ -113,9 +111,7 @@ func (app *cli) withConnectionHint(err error) error {
 func exitCode(err error) int {
 	own, hasCode := errors.AsType[*codeError](err)
 	timeout, isTimeout := errors.AsType[*wait.Error](err)
-	_, isRouteRefused := errors.AsType[*routes.RefusedError](err)
-	_, isSettingRefused := errors.AsType[*services.RefusedError](err)
-	_, isHTTPSRefused := errors.AsType[*certs.RefusedError](err)
+	_, isChangeRefused := errors.AsType[*ops.RefusedError](err)
 	ofLbsync, isOfLbsync := errors.AsType[*explain.Error](err)
 	_, isIncomplete := errors.AsType[*backup.SourceError](err)
 	_, isRefused := errors.AsType[*client.Error](err)
@@ -135,7 +131,7 @@ func exitCode(err error) int {
 		return exitForeign
 	case isIncomplete, isOfLbsync && !ofLbsync.Refused, client.IsUnavailable(err), client.IsOutcomeUnknown(err):
 		return exitUnavailable
-	case isRefused, isRouteRefused, isSettingRefused, isHTTPSRefused, isOfLbsync, client.IsLostPlace(err):
+	case isRefused, isChangeRefused, isOfLbsync, client.IsLostPlace(err):
 		return exitRefused
 	}
 	return exitFailure

@@ -21,13 +21,16 @@ func goldenCertificates(t *testing.T) {
 	g.count(map[string]traffic.Service{"green": counted(traffic.Answering, 60, 0, "10.0.2.1:80")})
 	g.changeMember("lb1", func(m *reports.Member) { m.HTTPS = true })
 	ca := httpstest.NewCA("Test CA")
-	report := https.Report{Name: "lb1", Config: goldenConfig, Member: goldenMember, Sites: map[https.Name]https.Served{}}
+	report := https.Report{
+		Header: reports.Header{Name: "lb1", Config: goldenConfig, Member: goldenMember},
+		Sites:  map[https.Name]https.Served{},
+	}
 	upload := func(name https.Name, lastYear int) {
 		end := time.Date(lastYear, time.March, 1, 0, 0, 0, 0, time.UTC)
 		c := ca.Issue(time.Unix(0, 0), end, string(name)).Stored(https.Origin{Stored: time.Now(), IsUploaded: true})
 		g.set(name.Key(https.UploadedDir), c.Text())
 		report.Sites[name] = https.Served{ID: c.ID(), Expires: end.Unix(), Redirects: true}
-		g.set(report.Key(dirs.Reports), report.Text())
+		g.set(reports.HTTPS.Key(dirs.Reports, report.Header), report.Text())
 	}
 	g.set(route.Name("shop.test").Key(), "green")
 	g.set(route.Name("plain.test").Key(), "green")
@@ -52,8 +55,8 @@ func goldenSecretCertificates(t *testing.T) {
 	g := newGolden(t, node.Config{Access: writeGoldenRules(t), SecretPrefix: []string{dirs.HTTPS}})
 	expired := httpstest.NewCA("Test CA").Issue(time.Unix(0, 0), time.Unix(1, 0), "old.test").Stored(https.Origin{IsUploaded: true})
 	g.set(https.Name("old.test").Key(https.UploadedDir), expired.Text())
-	report := https.Report{Name: "lb1", Config: goldenConfig}
-	g.set(report.Key(dirs.Reports), report.Text())
+	report := https.Report{Header: reports.Header{Name: "lb1", Config: goldenConfig}}
+	g.set(reports.HTTPS.Key(dirs.Reports, report.Header), report.Text())
 	for _, role := range []string{"admin", "reader"} {
 		g.logIn(role)
 		g.run("status")

@@ -97,7 +97,7 @@ func (g *golden) changeMember(name string, change func(*reports.Member)) {
 // route writes the route report of a load balancer.
 func (g *golden) route(r route.Report) {
 	g.changeMember(r.Name, func(m *reports.Member) { m.Routes = true })
-	g.set(r.Key(dirs.Reports), r.Text())
+	g.set(reports.Routes.Key(dirs.Reports, r.Header), r.Text())
 }
 
 // count writes the traffic summary of lb1.

@@ -25,7 +25,10 @@ func (g *golden) followSettings(name string, own map[string]setting.State) {
 		}
 		files, _ := snapshot.Source{Client: g.client}.List(context.Background(), dirs.Settings)
 		entries := snapshot.NewSettings(files, nil, nil).Entries
-		r := setting.Report{Name: name, Kind: "haproxy", Config: goldenConfig, Member: goldenMember, Answers: map[string]setting.Answer{}}
+		r := setting.Report{
+			Header:  reports.Header{Name: name, Kind: "haproxy", Config: goldenConfig, Member: goldenMember},
+			Answers: map[string]setting.Answer{},
+		}
 		for _, service := range []string{"blue", "green"} {
 			r.Groups = append(r.Groups, setting.Group{Services: []string{service}, States: goldenStates(service, entries.Values(service), own)})
 		}
@@ -34,7 +37,7 @@ func (g *golden) followSettings(name string, own map[string]setting.State) {
 				r.Answers[id] = setting.Answer{Registry: entries.Values(service), States: r.StatesOf(service)}
 			}
 		}
-		g.set(r.Key(dirs.Reports), r.Text())
+		g.set(reports.Settings.Key(dirs.Reports, r.Header), r.Text())
 	}
 	g.afterWrite()
 }
@@ -110,8 +113,8 @@ func goldenServiceWait(t *testing.T) {
 	nginx.Config = "/etc/nginx/upstreams.conf"
 	nginx.Member = ""
 	g.publish(nginx)
-	feed := route.Report{Name: "old3", Kind: route.KindFeed, Services: []string{"green"}}
-	g.set(feed.Key(dirs.Reports), feed.Text())
+	feed := route.Report{Header: reports.Header{Name: "old3", Kind: reports.KindFeed}, Services: []string{"green"}}
+	g.set(reports.Routes.Key(dirs.Reports, feed.Header), feed.Text())
 	g.run("service set green --sticky cookie --response-timeout 5m --http-check /up", "service set green --balance source --wait 1h")
 	g.run("service unset green balance --wait 1h", "service set blue --sticky cookie --wait 1h")
 	g.note("lb3 is silent, and so is an older one with blue.")

@@ -251,8 +251,9 @@ func newGoldenSides(t *testing.T) (*golden, route.Report) {
 	g.register("/services/green/green1", "10.0.2.1:80")
 	g.follow(g.report("lb1", "/services/green", "green1 10.0.2.1:80 up"))
 	return g, route.Report{
-		Name: "lb1", Kind: "haproxy", Config: goldenConfig, Member: goldenMember, Services: []string{"blue", "green"}, RoutesOnly: true,
-		Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}},
+		Header: reports.Header{Name: "lb1", Kind: "haproxy", Config: goldenConfig, Member: goldenMember}, Services: []string{"blue", "green"},
+		RoutesOnly: true,
+		Limits:     route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}},
 	}
 }
 

@@ -40,7 +40,7 @@ means that a load balancer does not report.`,
 func (f *changeFlags) certifier(app *cli, cmd *cobra.Command) (certs.Operator, error) {
 	o, err := f.operator(app, cmd)
 	done := func(c certs.Change) error { return printResult(app.stdout, f.json, c, printLine) }
-	return certs.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress, Done: done}, err
+	return certs.Operator{Session: o.Session, Done: done}, err
 }
 
 func newHTTPSEnableCommand(app *cli) *cobra.Command {

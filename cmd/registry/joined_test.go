@@ -94,8 +94,8 @@ func TestStatusOfJoinedFeed(t *testing.T) {
 	f := newFleet(t)
 	f.addMachine("a", pki.Balancer, "traefik", inventory.Online, time.Hour)
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
-	feed := route.Report{Name: "traefik", Kind: route.KindFeed, Services: []string{"web"}}
-	nodetest.Set(t, f.Client, feed.Key(dirs.Reports), feed.Text())
+	feed := route.Report{Header: reports.Header{Name: "traefik", Kind: reports.KindFeed}, Services: []string{"web"}}
+	nodetest.Set(t, f.Client, reports.Routes.Key(dirs.Reports, feed.Header), feed.Text())
 	f.want("status", 0, "1 reporting (traefik)")
 }
 
@@ -133,8 +133,11 @@ func TestWaitsDoNotWarnEarly(t *testing.T) {
 		if got := f.registry("undrain web/fe1 --wait 1s"); got.code != exitTimeout || !strings.Contains(got.stderr, "down") || strings.Contains(got.stderr, "Warning") {
 			t.Error(got)
 		}
-		report := route.Report{Name: "lb1", Services: []string{"web"}, Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}}
-		nodetest.Set(t, f.Client, report.Key(dirs.Reports), report.Text())
+		report := route.Report{
+			Header: reports.Header{Name: "lb1"}, Services: []string{"web"},
+			Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}},
+		}
+		nodetest.Set(t, f.Client, reports.Routes.Key(dirs.Reports, report.Header), report.Text())
 		f.want("route set shop.test green --wait 1s", exitRefused, "has an HTTP service green\nError:", "register a host of it")
 	})
 }

@@ -28,7 +28,7 @@ const reportRoot = dirs.Reports
 // router returns the report of a load balancer that allows all routes, and has the services blue, green and idle. Idle has no healthy host.
 func router(name string) route.Report {
 	return route.Report{
-		Name: name, Kind: "haproxy", Config: "/etc/lb.cfg", Member: "0000000" + name[len(name)-1:],
+		Header:   reports.Header{Name: name, Kind: "haproxy", Config: "/etc/lb.cfg", Member: "0000000" + name[len(name)-1:]},
 		Limits:   route.Limits{{Domains: []string{"*"}, Services: []string{"*"}, FromHosts: true}},
 		Services: []string{"blue", "green", "idle"}, Unhealthy: []string{"idle"},
 	}
@@ -54,7 +54,7 @@ func (f fleet) enrol(m reports.Member) {
 func (f fleet) publish(all ...route.Report) {
 	f.t.Helper()
 	for _, r := range all {
-		nodetest.Set(f.t, f.Client, r.Key(reportRoot), r.Text())
+		nodetest.Set(f.t, f.Client, reports.Routes.Key(reportRoot, r.Header), r.Text())
 		f.enrol(memberOf(r))
 	}
 }
@@ -208,7 +208,7 @@ func TestRouteWait(t *testing.T) {
 			w.answer(lb2, "green", route.Fault{Reason: route.OldWorkers})
 		}, exitTimeout, []string{"lb1 lb.cfg: still has blue", "lb2 lb.cfg: an old worker", "To undo: registry route set a.test blue --wait=3s"}},
 		"silent": {"3s", func(w *routeWait) {
-			nodetest.Remove(w.t, w.Client, lb2.Key(reportRoot))
+			nodetest.Remove(w.t, w.Client, reports.Routes.Key(reportRoot, lb2.Header))
 			w.answer(lb1, "green", none)
 		}, exitUnknown, []string{"cannot confirm", "registry balancers --forget lb2.00000002"}},
 		"forgotten": {"1h", func(w *routeWait) {

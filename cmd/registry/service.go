@@ -41,7 +41,7 @@ docs/services.md. Without a subcommand, this is the same as "registry services".
 func (f *changeFlags) tuner(app *cli, cmd *cobra.Command) (services.Operator, error) {
 	o, err := f.operator(app, cmd)
 	done := func(c services.Change) error { return printResult(app.stdout, f.json, c, printLine) }
-	return services.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress, Done: done}, err
+	return services.Operator{Session: o.Session, Done: done}, err
 }
 
 const serviceRequired = "service required, such as web"

@@ -73,8 +73,8 @@ func TestStatusOfRoutes(t *testing.T) {
 func (f fleet) reportRoutes(name string) {
 	f.t.Helper()
 	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
-	r := route.Report{Name: name, Config: "/etc/haproxy/haproxy.cfg", Limits: limits, Services: []string{"x"}}
-	nodetest.Set(f.t, f.Client, r.Key(dirs.Reports), r.Text())
+	r := route.Report{Header: reports.Header{Name: name, Config: "/etc/haproxy/haproxy.cfg"}, Limits: limits, Services: []string{"x"}}
+	nodetest.Set(f.t, f.Client, reports.Routes.Key(dirs.Reports, r.Header), r.Text())
 }
 
 func TestStatusOfManyRoutes(t *testing.T) {

@@ -50,7 +50,7 @@ func (s *Supervisor) enrolSavedMember(ctx context.Context, fault string) error {
 	return enrolForAll(ctx, source, member)
 }
 
-// enrolForAll writes a member that may serve any service and route, unless its machine has a member already.
+// enrolForAll writes a member that may serve any service and take any topic, unless its machine has a member already.
 func enrolForAll(ctx context.Context, source follow.Source, member reports.Member) error {
 	members, err := source.List(ctx, reports.MemberDir(dirs.Reports))
 	if err != nil {
@@ -72,7 +72,7 @@ func enrolForAll(ctx context.Context, source follow.Source, member reports.Membe
 	}
 	slices.Sort(member.Prefixes)
 	member.Prefixes = slices.Compact(member.Prefixes)
-	member.Routes = true
+	member = reports.WithAllTopics(member)
 	return source.Put(ctx, member.Key(dirs.Reports), member.Text(), 0)
 }
 

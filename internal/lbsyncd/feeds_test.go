@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/base/systemd"
 	"rollcall/internal/lbsyncd"
 	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -59,7 +60,7 @@ func awaitFeed(t *testing.T, s *lbsyncd.Supervisor, texts ...string) (got string
 // routeReports returns those that the registry has.
 func routeReports(t *testing.T, c *client.Client) (all []route.Report) {
 	t.Helper()
-	if resp, err := c.Get(t.Context(), route.ReportDir(dirs.Reports), client.GetOptions{}); err == nil {
+	if resp, err := c.Get(t.Context(), reports.Routes.Dir(dirs.Reports), client.GetOptions{}); err == nil {
 		for _, n := range resp.Node.Nodes {
 			if r, err := route.ParseReport(n.Value); err == nil {
 				all = append(all, r)

@@ -129,7 +129,7 @@ func (s *routedSite) awaitConfirmation(t *testing.T, name route.Name) {
 	nodetest.Set(t, s.registry, name.QuestionKey("id"), "")
 	defer nodetest.Remove(t, s.registry, name.QuestionKey("id"))
 	lbtest.Eventually(t, waitLimit, "the route is confirmed", func() bool {
-		resp, err := s.registry.Get(t.Context(), route.ReportDir(dirs.Reports), client.GetOptions{})
+		resp, err := s.registry.Get(t.Context(), reports.Routes.Dir(dirs.Reports), client.GetOptions{})
 		return err == nil && slices.ContainsFunc(resp.Node.Nodes, func(n *client.Node) bool {
 			report, _ := route.ParseReport(n.Value) // An invalid one has no answer.
 			return report.Answers["id"].Name == name && report.Answers["id"].Reason == ""

@@ -64,7 +64,9 @@ func describeHTTPS(machine string, v *snapshot.HTTPS, routes *snapshot.Routes) (
 	case own.Error != "":
 		return append([]string{"HTTPS needs your attention: " + own.Error}, own.Lines...), nil
 	}
-	return describeSites(status.Sites(&snapshot.HTTPS{State: v.State, Reports: []https.Report{own}}, routes, time.Now()))
+	alone := &snapshot.HTTPS{State: v.State}
+	alone.Reports = []https.Report{own}
+	return describeSites(status.Sites(alone, routes, time.Now()))
 }
 
 // describeSites takes sites with at most one load balancer.

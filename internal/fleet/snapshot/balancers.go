@@ -10,9 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/hoststate"
-	"rollcall/internal/model/https"
 	"rollcall/internal/model/reports"
-	"rollcall/internal/model/setting"
 )
 
 // reported is what a registry has below the directories of the reports.
@@ -26,6 +24,16 @@ type reported struct {
 
 // in returns the files of a directory that is about no service.
 func (r *reported) in(dir func(root string) string) []File { return r.others[dir("")] }
+
+// parseAll leaves out the files that it cannot parse.
+func parseAll[T any](files []File, parse func(string) (T, error)) (all []T) {
+	for _, f := range files {
+		if one, err := parse(f.Value); err == nil {
+			all = append(all, one)
+		}
+	}
+	return all
+}
 
 func newReported() *reported {
 	return &reported{byPrefix: map[string][]hoststate.Balancer{}, others: map[string][]File{}}
@@ -215,7 +223,7 @@ func (r *reported) balancers() []Balancer {
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
 			SettingsFault: e.SettingsFault, Newer: e.Newer, MoreNewer: e.MoreNewer,
 		}
-		all[i].Keys = append(all[i].Keys, r.otherKeys(e.Member)...)
+		all[i].Keys = append(all[i].Keys, r.topicKeys(e.Member)...)
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(r.byPrefix)) {
 		for i := range r.byPrefix[prefix] {
@@ -233,13 +241,14 @@ func (r *reported) balancers() []Balancer {
 	return all
 }
 
-// otherKeys returns the keys of a member's reports about settings and certificates.
-func (r *reported) otherKeys(m reports.Member) (keys []string) {
-	ofSettings := setting.Report{Name: m.Name, Config: m.Config, Member: m.ID}.Key("")
-	ofHTTPS := https.Report{Name: m.Name, Config: m.Config, Member: m.ID}.Key("")
-	for _, f := range slices.Concat(r.in(setting.ReportDir), r.in(https.ReportDir)) {
-		if strings.HasSuffix(f.Key, ofSettings) || strings.HasSuffix(f.Key, ofHTTPS) {
-			keys = append(keys, f.Key)
+// topicKeys returns the keys of a member's reports on all topics.
+func (r *reported) topicKeys(m reports.Member) (keys []string) {
+	for _, topic := range reports.Topics {
+		own := topic.Key("", reports.HeaderOf(m))
+		for _, f := range r.in(topic.Dir) {
+			if strings.HasSuffix(f.Key, own) {
+				keys = append(keys, f.Key)
+			}
 		}
 	}
 	return keys

@@ -7,7 +7,6 @@ import (
 
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
-	"rollcall/internal/model/https"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
@@ -17,10 +16,14 @@ func fileOf(key, value string) File { return File{Key: key, Entry: hoststate.Ent
 // reportedSettings has a load balancer with the services db and web.
 func reportedSettings() (r *reported, key string) {
 	member := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "f", Settings: true}
-	report := setting.Report{Name: "lb1", Config: "f", Member: member.ID, Groups: []setting.Group{{Services: []string{"db", "web"}}}}
+	report := setting.Report{
+		Header: reports.Header{Name: "lb1", Config: "f", Member: member.ID},
+		Groups: []setting.Group{{Services: []string{"db", "web"}}},
+	}
 	r = newReported()
-	r.add(nil, "/r", "", listing{files: []File{fileOf(member.Key("/r"), member.Text()), fileOf(report.Key("/r"), report.Text())}})
-	return r.enroll(), report.Key("/r")
+	r.add(nil, "/r", "",
+		listing{files: []File{fileOf(member.Key("/r"), member.Text()), fileOf(reports.Settings.Key("/r", report.Header), report.Text())}})
+	return r.enroll(), reports.Settings.Key("/r", report.Header)
 }
 
 func TestHiddenSettings(t *testing.T) {
@@ -50,14 +53,17 @@ func TestSettingsReportBelongsToItsBalancer(t *testing.T) {
 	}
 }
 
-func TestHTTPSReportBelongsToItsBalancer(t *testing.T) {
-	r, _ := reportedSettings()
-	own := https.Report{Name: "lb1", Config: "f", Member: "0a1b2c3d"}
-	clone := https.Report{Name: "lb1", Config: "f", Member: "ffffffff"}
-	r.add(nil, "/r", "", listing{files: []File{fileOf(own.Key("/r"), own.Text()), fileOf(clone.Key("/r"), clone.Text())}})
-	keys := r.balancers()[0].Keys
-	if len(r.prefixes()) > 0 || !slices.Contains(keys, own.Key("/r")) || slices.Contains(keys, clone.Key("/r")) {
-		t.Errorf("prefixes %q, keys %q", r.prefixes(), keys)
+// Forgetting a load balancer deletes its keys, and must leave those of its clone.
+func TestTopicReportBelongsToItsBalancer(t *testing.T) {
+	for _, topic := range reports.Topics {
+		r, _ := reportedSettings()
+		own := topic.Key("/r", reports.Header{Name: "lb1", Config: "f", Member: "0a1b2c3d"})
+		clone := topic.Key("/r", reports.Header{Name: "lb1", Config: "f", Member: "ffffffff"})
+		r.add(nil, "/r", "", listing{files: []File{fileOf(own, "{}"), fileOf(clone, "{}")}})
+		keys := r.balancers()[0].Keys
+		if len(r.prefixes()) > 0 || !slices.Contains(keys, own) || slices.Contains(keys, clone) {
+			t.Errorf("%s: prefixes %q, keys %q", topic.Keys, r.prefixes(), keys)
+		}
 	}
 }
 

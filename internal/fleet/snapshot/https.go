@@ -7,27 +7,24 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/reports"
-	"rollcall/internal/model/route"
 )
 
 // HTTPS is what a registry has about certificates for visitors.
 type HTTPS struct {
 	*https.State
-	Reports []https.Report
-	// Silent are the load balancers whose report is missing. Older are those that take routes, and whose lbsync does not know certificates.
-	Silent, Older []reports.Member
-
-	keepers []reports.Member // those that keep newer changes
+	reports.Roll[https.Report]
+	// Older are the load balancers that take routes, and whose lbsync does not know certificates.
+	Older []reports.Member
 }
 
 // KeepsNewer reports whether a report's load balancer has a later value of a key than the registry.
 func (v *HTTPS) KeepsNewer(r https.Report, key string) bool {
-	return slices.ContainsFunc(v.keepers, func(m reports.Member) bool {
+	return slices.ContainsFunc(v.Members, func(m reports.Member) bool {
 		return m.ID == r.Member && slices.ContainsFunc(m.Newer, func(c reports.Change) bool { return c.Key == key })
 	})
 }
 
-// NewHTTPS takes the files of [dirs.HTTPS], of [https.ReportDir], and of [reports.MemberDir]. A previous value saves work, and may be nil.
+// NewHTTPS takes the files of the topic's keys, of its reports, and of the members. A previous value saves work, and may be nil.
 func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
 	values := map[string]string{}
 	for _, f := range keys {
@@ -37,38 +34,15 @@ func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
 		previous = &HTTPS{}
 	}
 	v := &HTTPS{State: https.NewState(values, previous.State)}
-	for _, f := range httpsReports {
-		r, err := https.ParseReport(f.Value)
-		isOutdated := r.AwaitsOptIn && v.IsOptedIn()
-		if err == nil && !isOutdated {
-			v.Reports = append(v.Reports, r)
-		}
-	}
-	for _, f := range members {
-		if m, err := reports.ParseMember(f.Value); err == nil {
-			v.addMember(m)
+	isOutdated := func(r https.Report) bool { return r.AwaitsOptIn && v.IsOptedIn() }
+	current := slices.DeleteFunc(parseAll(httpsReports, https.ParseReport), isOutdated)
+	v.Roll = reports.NewRoll(reports.HTTPS, current, parseAll(members, reports.ParseMember))
+	for _, m := range v.Others {
+		if m.Routes && PredatesHTTPS(m) {
+			v.Older = append(v.Older, m)
 		}
 	}
 	return v
-}
-
-func (v *HTTPS) addMember(m reports.Member) {
-	wrote := func(r https.Report) bool {
-		return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
-	}
-	if len(m.Newer) > 0 {
-		v.keepers = append(v.keepers, m)
-	}
-	if m.Ended || !m.HTTPS { // Its last report lasts until its TTL is over.
-		v.Reports = slices.DeleteFunc(v.Reports, func(r https.Report) bool { return r.Member != "" && wrote(r) })
-	}
-	switch {
-	case m.Ended || slices.ContainsFunc(v.Reports, wrote):
-	case m.HTTPS:
-		v.Silent = append(v.Silent, m)
-	case m.Routes && PredatesHTTPS(m):
-		v.Older = append(v.Older, m)
-	}
 }
 
 // PredatesHTTPS reports whether a member runs an lbsync that is too old for certificates. One that knows settings is new enough: if it
@@ -80,27 +54,26 @@ func (v *HTTPS) For(site https.Site, routes *Routes) HTTPS {
 	refuses := func(r https.Report) bool { return !r.Takes(site) }
 	isUnconcerned := func(m reports.Member) bool {
 		r := routes.ReportOf(m)
-		return r.Kind == route.KindFeed || !site.IsFor(r.Limits)
+		return r.Kind == reports.KindFeed || !site.IsFor(r.Limits)
 	}
-	return HTTPS{
-		State:   v.State,
-		Reports: slices.DeleteFunc(slices.Clone(v.Reports), refuses),
-		Silent:  slices.DeleteFunc(slices.Clone(v.Silent), isUnconcerned),
-		Older:   slices.DeleteFunc(slices.Clone(v.Older), isUnconcerned),
-	}
+	takers := HTTPS{State: v.State}
+	takers.Reports = slices.DeleteFunc(slices.Clone(v.Reports), refuses)
+	takers.Silent = slices.DeleteFunc(slices.Clone(v.Silent), isUnconcerned)
+	takers.Older = slices.DeleteFunc(slices.Clone(v.Older), isUnconcerned)
+	return takers
 }
 
 // ReadHTTPS returns all certificates and their reports. A previous value saves work, and may be nil.
 func (s Source) ReadHTTPS(ctx context.Context, previous *HTTPS) (*HTTPS, error) {
 	r := newReported()
-	if err := s.readOthers(ctx, r, https.ReportDir, reports.MemberDir); err != nil {
+	if err := s.readOthers(ctx, r, reports.HTTPS.Dir, reports.MemberDir); err != nil {
 		return nil, err
 	}
 	keys, err := s.List(ctx, dirs.HTTPS)
 	if err != nil {
 		return nil, err
 	}
-	return NewHTTPS(keys, r.in(https.ReportDir), r.in(reports.MemberDir), previous), nil
+	return NewHTTPS(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir), previous), nil
 }
 
 func (s Source) addHTTPS(ctx context.Context, snap *Snapshot, r *reported) error {
@@ -117,7 +90,7 @@ func (s Source) addHTTPS(ctx context.Context, snap *Snapshot, r *reported) error
 	switch {
 	case !slices.ContainsFunc(hidden, hidesSites):
 		snap.HTTPS = decoded.update(l.files, r)
-	case len(l.files)+len(r.in(https.ReportDir)) > 0: // Otherwise nothing suggests that the cluster has HTTPS.
+	case len(l.files)+len(r.in(reports.HTTPS.Dir)) > 0: // Otherwise nothing suggests that the cluster has HTTPS.
 		snap.Denied = append(snap.Denied, l.denied...)
 	}
 	return err
@@ -136,12 +109,12 @@ type decodedHTTPS struct {
 
 // update returns the same value until its input changes, and nil without any key or report.
 func (d *decodedHTTPS) update(keys []File, r *reported) *HTTPS {
-	if len(keys)+len(r.in(https.ReportDir)) == 0 {
+	if len(keys)+len(r.in(reports.HTTPS.Dir)) == 0 {
 		return nil
 	}
-	files := slices.Concat(keys, r.in(https.ReportDir), r.in(reports.MemberDir))
+	files := slices.Concat(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir))
 	if !slices.EqualFunc(files, d.files, isSame) {
-		*d = decodedHTTPS{NewHTTPS(keys, r.in(https.ReportDir), r.in(reports.MemberDir), d.https), files}
+		*d = decodedHTTPS{NewHTTPS(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir), d.https), files}
 	}
 	return d.https
 }

@@ -16,18 +16,16 @@ import (
 // Routes are what a registry has about routes. A [Store] returns the same value until they change.
 type Routes struct {
 	Entries route.Entries
-	Reports []route.Report
-	// Members are all load balancers, also those that have ended or take no routes. Silent are those that take routes and do not report.
-	Members, Silent []reports.Member
+	reports.Roll[route.Report]
 	// HasRemovals is true if an operator has removed a route within [route.TombstoneTTL].
 	HasRemovals bool
 	// IsPartial is true if some routes may be hidden from the reader.
 	IsPartial bool
 }
 
-// NewRoutes takes the files of [dirs.Routes], of [route.ReportDir], and of [reports.MemberDir].
+// NewRoutes takes the files of the topic's keys, of its reports, and of the members.
 func NewRoutes(routes, routeReports, members []File) *Routes {
-	v := &Routes{}
+	v := &Routes{Roll: reports.NewRoll(reports.Routes, parseAll(routeReports, route.ParseReport), parseAll(members, reports.ParseMember))}
 	for _, f := range routes {
 		key := strings.TrimPrefix(f.Key, dirs.Routes+"/")
 		switch _, question, isMark := route.ParseMark(key); {
@@ -38,26 +36,6 @@ func NewRoutes(routes, routeReports, members []File) *Routes {
 		}
 	}
 	v.Entries.Sort()
-	for _, f := range routeReports {
-		if r, err := route.ParseReport(f.Value); err == nil {
-			v.Reports = append(v.Reports, r)
-		}
-	}
-	for _, f := range members {
-		m, err := reports.ParseMember(f.Value)
-		if err != nil {
-			continue
-		}
-		wrote := func(r route.Report) bool {
-			return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
-		}
-		switch v.Members = append(v.Members, m); {
-		case m.Ended || !m.Routes: // Its last report lasts until its TTL is over.
-			v.Reports = slices.DeleteFunc(v.Reports, func(r route.Report) bool { return r.Member != "" && wrote(r) })
-		case !slices.ContainsFunc(v.Reports, wrote):
-			v.Silent = append(v.Silent, m)
-		}
-	}
 	return v
 }
 
@@ -99,10 +77,10 @@ func (s Source) ReadMatchingRoutes(ctx context.Context, host, path string) (*Rou
 
 func (s Source) withRouteReports(ctx context.Context, routes []File) (*Routes, error) {
 	r := newReported()
-	if err := s.readOthers(ctx, r, route.ReportDir, reports.MemberDir); err != nil {
+	if err := s.readOthers(ctx, r, reports.Routes.Dir, reports.MemberDir); err != nil {
 		return nil, err
 	}
-	return NewRoutes(routes, r.in(route.ReportDir), r.in(reports.MemberDir)), nil
+	return NewRoutes(routes, r.in(reports.Routes.Dir), r.in(reports.MemberDir)), nil
 }
 
 func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) error {
@@ -110,7 +88,7 @@ func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) erro
 	if snap.Denied = append(snap.Denied, l.denied...); s.Store != nil {
 		snap.Routes = s.Store.routesOf(l.files, r)
 	} else {
-		snap.Routes = NewRoutes(l.files, r.in(route.ReportDir), r.in(reports.MemberDir))
+		snap.Routes = NewRoutes(l.files, r.in(reports.Routes.Dir), r.in(reports.MemberDir))
 		snap.Routes.IsPartial = len(l.denied) > 0
 	}
 	return err
@@ -122,11 +100,11 @@ func (s *Store) routesOf(routes []File, r *reported) *Routes {
 		return &Routes{}
 	}
 	secret := r.servicesIn(s.secret)
-	files := slices.Concat(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
+	files := slices.Concat(routes, r.in(reports.Routes.Dir), r.in(reports.MemberDir))
 	if s.routes != nil && slices.EqualFunc(files, s.routeFiles, isSame) && slices.Equal(secret, s.secretServices) {
 		return s.routes
 	}
-	v := NewRoutes(routes, r.in(route.ReportDir), r.in(reports.MemberDir))
+	v := NewRoutes(routes, r.in(reports.Routes.Dir), r.in(reports.MemberDir))
 	v.IsPartial = slices.ContainsFunc(s.secret, func(dir string) bool { return IsAtOrBelow(dir, dirs.Routes) })
 	for i := range v.Reports {
 		report := &v.Reports[i]
@@ -160,14 +138,4 @@ func (s Source) PreviousTarget(ctx context.Context, name route.Name) route.Targe
 		index = change.PrevNode.ModifiedIndex
 	}
 	return route.Target{}
-}
-
-// ReportOf returns a member's report; zero for none.
-func (v *Routes) ReportOf(m reports.Member) route.Report {
-	for _, report := range v.Reports {
-		if m.Wrote(reports.Report{Name: report.Name, Config: report.Config, Member: report.Member}) {
-			return report
-		}
-	}
-	return route.Report{}
 }

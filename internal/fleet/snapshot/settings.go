@@ -13,58 +13,27 @@ import (
 // Settings are what a registry has about the settings of services.
 type Settings struct {
 	Entries setting.Entries
-	Reports []setting.Report
-	// Members are all load balancers that have not ended. Silent are those whose report is missing, and Older those whose lbsync does not
-	// know settings.
-	Members, Silent, Older []reports.Member
+	// The lbsync of its Others is too old for settings.
+	reports.Roll[setting.Report]
 }
 
-// NewSettings takes the files of [dirs.Settings], of [setting.ReportDir], and of [reports.MemberDir].
+// NewSettings takes the files of the topic's keys, of its reports, and of the members.
 func NewSettings(settings, settingReports, members []File) *Settings {
-	v := &Settings{}
+	all := parseAll(settingReports, setting.ParseReport)
+	v := &Settings{Roll: reports.NewRoll(reports.Settings, all, parseAll(members, reports.ParseMember))}
 	for _, f := range settings {
 		key := strings.TrimPrefix(f.Key, dirs.Settings+"/")
 		if _, _, isQuestion := setting.ParseQuestion(key); !isQuestion {
 			v.Entries = append(v.Entries, setting.ParseEntry(key, f.Value))
 		}
 	}
-	for _, f := range settingReports {
-		if r, err := setting.ParseReport(f.Value); err == nil {
-			v.Reports = append(v.Reports, r)
-		}
-	}
-	for _, f := range members {
-		if m, err := reports.ParseMember(f.Value); err == nil {
-			v.addMember(m)
-		}
-	}
 	return v
-}
-
-func (v *Settings) addMember(m reports.Member) {
-	wrote := func(r setting.Report) bool {
-		return m.Wrote(reports.Report{Name: r.Name, Config: r.Config, Member: r.Member})
-	}
-	if m.Ended || !m.Settings { // Its last report lasts until its TTL is over.
-		v.Reports = slices.DeleteFunc(v.Reports, func(r setting.Report) bool { return r.Member != "" && wrote(r) })
-	}
-	if m.Ended {
-		return
-	}
-	v.Members = append(v.Members, m)
-	switch {
-	case slices.ContainsFunc(v.Reports, wrote):
-	case m.Settings:
-		v.Silent = append(v.Silent, m)
-	default:
-		v.Older = append(v.Older, m)
-	}
 }
 
 // ReadSettings returns the entries of some services, and all reports.
 func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings, error) {
 	r := newReported()
-	if err := s.readOthers(ctx, r, setting.ReportDir, reports.MemberDir); err != nil {
+	if err := s.readOthers(ctx, r, reports.Settings.Dir, reports.MemberDir); err != nil {
 		return nil, err
 	}
 	var files []File
@@ -75,7 +44,7 @@ func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings
 		}
 		files = append(files, found...)
 	}
-	return NewSettings(files, r.in(setting.ReportDir), r.in(reports.MemberDir)), nil
+	return NewSettings(files, r.in(reports.Settings.Dir), r.in(reports.MemberDir)), nil
 }
 
 func (s Source) addSettings(ctx context.Context, snap *Snapshot, r *reported) error {
@@ -99,11 +68,11 @@ type decodedSettings struct {
 // update returns the same value until its input changes. It leaves out each service whose hosts or settings are in a hidden directory.
 func (d *decodedSettings) update(entries []File, r *reported, hidden []string) *Settings {
 	secret := r.servicesIn(hidden)
-	files := slices.Concat(entries, r.in(setting.ReportDir), r.in(reports.MemberDir))
+	files := slices.Concat(entries, r.in(reports.Settings.Dir), r.in(reports.MemberDir))
 	if d.settings != nil && slices.EqualFunc(files, d.files, isSame) && slices.Equal(secret, d.secretServices) {
 		return d.settings
 	}
-	v := NewSettings(entries, r.in(setting.ReportDir), r.in(reports.MemberDir))
+	v := NewSettings(entries, r.in(reports.Settings.Dir), r.in(reports.MemberDir))
 	v.remove(func(service string) bool {
 		dir := setting.ServiceDir(service)
 		overlaps := func(other string) bool { return IsAtOrBelow(dir, other) || IsAtOrBelow(other, dir) }

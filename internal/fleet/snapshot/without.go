@@ -4,10 +4,6 @@ import (
 	"slices"
 
 	"rollcall/internal/model/hoststate"
-	"rollcall/internal/model/https"
-	"rollcall/internal/model/reports"
-	"rollcall/internal/model/route"
-	"rollcall/internal/model/setting"
 )
 
 // WithoutReportsOf returns a copy that neither has nor misses the reports of some load balancers.
@@ -16,7 +12,6 @@ func (s *Snapshot) WithoutReportsOf(names map[string]bool) *Snapshot {
 	if len(names) == 0 {
 		return s
 	}
-	isNamed := func(m reports.Member) bool { return names[m.Name] }
 	rest := *s
 	rest.Off = without(s.Off, func(b OffBalancer) bool { return names[b.Name] })
 	rest.Services = nil
@@ -26,21 +21,16 @@ func (s *Snapshot) WithoutReportsOf(names map[string]bool) *Snapshot {
 		rest.Services = append(rest.Services, &Service{Service: service, Hosts: service.Summarize(s.At)})
 	}
 	routes := *s.Routes
-	routes.Reports = without(routes.Reports, func(r route.Report) bool { return names[r.Name] })
-	routes.Members = without(routes.Members, isNamed)
-	routes.Silent = without(routes.Silent, isNamed)
+	routes.Roll = routes.Without(names)
 	rest.Routes = &routes
 	if s.HTTPS != nil {
 		sites := *s.HTTPS
-		sites.Reports = without(sites.Reports, func(r https.Report) bool { return names[r.Name] })
-		sites.Silent = without(sites.Silent, isNamed)
+		sites.Roll = sites.Without(names)
 		rest.HTTPS = &sites
 	}
 	if s.Settings != nil {
 		settings := *s.Settings
-		settings.Reports = without(settings.Reports, func(r setting.Report) bool { return names[r.Name] })
-		settings.Members = without(settings.Members, isNamed)
-		settings.Silent = without(settings.Silent, isNamed)
+		settings.Roll = settings.Without(names)
 		rest.Settings = &settings
 	}
 	return &rest

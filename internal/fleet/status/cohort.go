@@ -6,6 +6,7 @@ import (
 
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
@@ -78,7 +79,7 @@ func (s *Status) treatments(prefixes prefixesByFile) *groups[namedPrefix, *treat
 		if r.Stopped {
 			continue
 		}
-		isJoined := r.Kind != setting.KindFeed && slices.ContainsFunc(s.joined.Machines, func(m inventory.MachineState) bool {
+		isJoined := r.Kind != reports.KindFeed && slices.ContainsFunc(s.joined.Machines, func(m inventory.MachineState) bool {
 			return m.Role == pki.Balancer && m.Name == r.Name && m.State != inventory.Revoked
 		})
 		prefixOf := prefixes[balancerFile{r.Name, r.Config}]

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
@@ -97,8 +98,8 @@ func (s *Status) addMachine(m inventory.Machine, isOnline bool) {
 // other until there is a host to serve.
 func (s *Status) addUnlisted(m inventory.Machine) {
 	name := m.Name
-	if slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Name == name && r.Kind == route.KindFeed }) {
-		s.addBalancer(snapshot.Balancer{Name: name, Kind: route.KindFeed, Prefixes: []string{}})
+	if slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Name == name && r.Kind == reports.KindFeed }) {
+		s.addBalancer(snapshot.Balancer{Name: name, Kind: reports.KindFeed, Prefixes: []string{}})
 		return
 	}
 	s.Balancers = append(s.Balancers, Balancer{snapshot.Balancer{Name: name, Prefixes: []string{}, Silent: true}, BalancerWaiting})

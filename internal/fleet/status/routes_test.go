@@ -23,7 +23,10 @@ import (
 // balancer has the services blue, green and web.
 func balancer(name string, unhealthy ...string) route.Report {
 	limits := route.Limits{{Domains: []string{"*.test"}, Services: []string{"*"}}}
-	return route.Report{Name: name, Config: "h.cfg", Limits: limits, Services: []string{"blue", "green", "web"}, Unhealthy: unhealthy}
+	return route.Report{
+		Header: reports.Header{Name: name, Config: "h.cfg"}, Limits: limits, Services: []string{"blue", "green", "web"},
+		Unhealthy: unhealthy,
+	}
 }
 
 func with(r route.Report, serves string, reason route.Reason, detail string) route.Report {
@@ -54,7 +57,7 @@ func TestVerdicts(t *testing.T) {
 	public.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"blue"}}}
 	unsafe := with(balancer("lb1", "green"), "", route.UnsafeRule, "")
 	unsafe.Problems[0].Target = route.Target{First: "blue", Second: "green", Share: 90}
-	lacking := route.Report{Name: "lb3", Config: "h.cfg", Limits: good.Limits, Loading: true}
+	lacking := route.Report{Header: reports.Header{Name: "lb3", Config: "h.cfg"}, Limits: good.Limits, Loading: true}
 	starting := lacking
 	starting.Starting = true
 	silent.Silent = []reports.Member{{Name: "lb1", Config: "h.cfg"}, {Name: "missed", ID: "1"}}

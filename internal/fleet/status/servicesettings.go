@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/internal/model/traffic"
 )
@@ -121,7 +122,7 @@ func invalidAction(e setting.Entry) string {
 func (s *Status) findOlder(faults *settingFaults, prefixes prefixesByFile) {
 	for _, e := range s.snap.Settings.Entries {
 		var names []string
-		for _, m := range s.snap.Settings.Older {
+		for _, m := range s.snap.Settings.Others {
 			if e.Value != "" && prefixes[balancerFile{m.Name, m.Config}][e.Service] != "" {
 				names = append(names, m.Name)
 			}
@@ -161,7 +162,7 @@ func (c *cohort) ignored(name setting.Name, wanted string) settingFault {
 			continue
 		}
 		ignoring = append(ignoring, at)
-		if at.report.Kind != setting.KindFeed {
+		if at.report.Kind != reports.KindFeed {
 			severity = Degraded
 		}
 	}

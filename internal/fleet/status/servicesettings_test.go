@@ -27,7 +27,7 @@ func withTimeouts(value, balancers string, services ...string) (*snapshot.Snapsh
 	for i, traits := range strings.Split(balancers, ",") {
 		r := timeoutReport("abcdefghij"[i:i+1], traits, services)
 		if strings.Contains(traits, "older") {
-			snap.Settings.Older = append(snap.Settings.Older, reports.Member{Name: r.Name, Config: r.Config})
+			snap.Settings.Others = append(snap.Settings.Others, reports.Member{Name: r.Name, Config: r.Config})
 		} else {
 			snap.Settings.Reports = append(snap.Settings.Reports, r)
 		}
@@ -49,7 +49,7 @@ func withTimeouts(value, balancers string, services ...string) (*snapshot.Snapsh
 
 func timeoutReport(name, traits string, services []string) setting.Report {
 	words := strings.Fields(traits)
-	r := setting.Report{Name: name, Kind: "haproxy", Config: "f"}
+	r := setting.Report{Header: reports.Header{Name: name, Kind: "haproxy", Config: "f"}}
 	state := setting.State{Value: strings.Trim(words[0], "?"), Source: setting.Source(words[1])}
 	for _, word := range words[2:] {
 		switch word {

@@ -7,6 +7,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/traffic"
 )
@@ -44,7 +45,7 @@ func (j serviceJudge) unmatched() []Problem {
 // addDeadEnd adds that hosts are ready, and no request can reach any, as after the last route was removed. What the readers of a feed do
 // is not known.
 func (s *Status) addDeadEnd() {
-	hasFeed := slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Kind == route.KindFeed })
+	hasFeed := slices.ContainsFunc(s.routes.reports, func(r route.Report) bool { return r.Kind == reports.KindFeed })
 	isPartial := s.snap.Hidden != "" || s.snap.HasSecrets
 	if !s.ServesNothing() || !s.hasHosts() || hasFeed || isPartial || worst(s.Problems) == Outage {
 		return

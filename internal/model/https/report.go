@@ -3,22 +3,15 @@ package https
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"hash/crc32"
-	"path/filepath"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
-// A Report says what one load balancer serves by HTTPS. Its lbsync writes it below [ReportDir] with a TTL, in a cluster that has HTTPS.
+// A Report says what one load balancer serves by HTTPS. Its lbsync writes it only in a cluster that has HTTPS.
 type Report struct {
-	// Name, Kind, Config and Member are as in the reports about hosts.
-	Name   string `json:"name"`
-	Kind   string `json:"kind"`
-	Config string `json:"config,omitempty"`
-	Member string `json:"member,omitempty"`
+	reports.Header
 	// Limits are its limits for routes.
 	Limits route.Limits `json:"limits,omitempty"`
 	// IsExempt is true if nobody expects HTTPS from it: lbsync.yaml says so, or it has neither routes nor the lines for HTTPS.
@@ -64,14 +57,6 @@ func (r Report) ServedFor(name Name) Served {
 // Takes reports whether the load balancer should serve a site.
 func (r Report) Takes(site Site) bool { return !r.IsExempt && site.IsFor(r.Limits) }
 
-// ReportDir returns the directory of all such reports, below the root of lbsync's reports. No prefix has this name there.
-func ReportDir(root string) string { return root + dirs.HTTPSReports }
-
-// Key returns where the report is written. It has the shape that access rules allow a load balancer.
-func (r Report) Key(root string) string {
-	return fmt.Sprintf("%s/%s.%08x", ReportDir(root), r.Name, crc32.ChecksumIEEE([]byte(r.Config+"\x00"+r.Member)))
-}
-
 // Text returns the report as it is written into the registry.
 func (r Report) Text() string { return text.MustJSON("HTTPS report", r) }
 
@@ -86,6 +71,3 @@ func ParseReport(text string) (Report, error) {
 	}
 	return r, nil
 }
-
-// Balancer returns the name that people know the load balancer by.
-func (r Report) Balancer() string { return r.Name + " " + filepath.Base(r.Config) }

@@ -97,3 +97,14 @@ func NewID() string {
 	rand.Read(b[:])
 	return hex.EncodeToString(b[:])
 }
+
+// Placeholder returns the member for a load balancer that has rebooted, until its lbsync  It keeps all that the previous member
+// says about the load balancer, and drops what belongs to one run of lbsync.
+func Placeholder(m Member) Member {
+	m.Started = time.Time{}
+	m.SettingsFault = ""
+	m.Newer = nil
+	m.MoreNewer = 0
+	m.Ended = false
+	return m
+}

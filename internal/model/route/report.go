@@ -3,19 +3,13 @@ package route
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 )
-
-// KindFeed is [Report].Kind of an lbsync whose routes are in its feeds alone. It cannot see what their readers do.
-const KindFeed = "feed"
 
 // MaxProblems is how many problems a report names.
 const MaxProblems = 100
@@ -26,14 +20,9 @@ const AnyService = "*"
 // SomeBackend stands for the targets of rules in general, whether they are services or not.
 const SomeBackend = "-"
 
-// A Report says what one load balancer does with the routes. Its lbsync writes it below [ReportDir] with a TTL. It lists only exceptions, so
-// its size does not depend on the number of routes. It has no field "v": readers of host reports skip it.
+// A Report says what one load balancer does with the routes. It lists only exceptions, so its size does not depend on the number of routes.
 type Report struct {
-	// Name, Kind, Config and Member are as in the reports about hosts. Member is empty until the load balancer is enrolled.
-	Name   string `json:"name"`
-	Kind   string `json:"kind"`
-	Config string `json:"config,omitempty"`
-	Member string `json:"member,omitempty"`
+	reports.Header
 	// Limits are those of its lbsync.yaml.
 	Limits Limits `json:"limits"`
 	// Services are those that it can route to, and Unhealthy those of them that have not [Passed]. Both are sorted.
@@ -66,16 +55,14 @@ type Report struct {
 	Answers map[string]State `json:"answers,omitempty"`
 }
 
-// ReportDir is the directory of all such reports, below that of lbsync's reports. No prefix has this name there.
-func ReportDir(root string) string { return root + dirs.RouteReports }
-
-// Key is where the report is written. It has the shape that access rules allow a load balancer.
-func (r Report) Key(root string) string {
-	return fmt.Sprintf("%s/%s.%08x", ReportDir(root), r.Name, crc32.ChecksumIEEE([]byte(r.Config+"\x00"+r.Member)))
-}
-
 // Text returns the report as it is written into the registry.
 func (r Report) Text() string { return text.MustJSON("route report", r) }
+
+// Encode returns the text of the report with another header.
+func (r Report) Encode(h reports.Header) string {
+	r.Header = h
+	return r.Text()
+}
 
 // ParseReport reads a report from the registry.
 func ParseReport(text string) (r Report, err error) {
@@ -89,14 +76,6 @@ func ParseReport(text string) (r Report, err error) {
 		return Report{}, errors.New("invalid route report")
 	}
 	return r, nil
-}
-
-// Balancer is the name that people know the load balancer by.
-func (r Report) Balancer() string {
-	if r.Kind == KindFeed {
-		return r.Name + " feed"
-	}
-	return strings.TrimSpace(r.Name + " " + filepath.Base(r.Config))
 }
 
 // Has reports whether the load balancer can route to a service.

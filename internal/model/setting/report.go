@@ -3,26 +3,15 @@ package setting
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"hash/crc32"
-	"path/filepath"
 	"slices"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 )
 
-// KindFeed is the kind of report that an lbsync writes for Traefik's feed. It cannot see what the readers do.
-const KindFeed = "feed"
-
-// A Report says which settings one load balancer runs. Its lbsync writes it below [ReportDir] with a TTL. It has no field "v", so readers
-// of host reports skip it.
+// A Report says which settings one load balancer runs.
 type Report struct {
-	// Name, Kind, Config and Member are as in the reports about hosts. Member is empty until the load balancer is enrolled.
-	Name   string `json:"name"`
-	Kind   string `json:"kind"`
-	Config string `json:"config,omitempty"`
-	Member string `json:"member,omitempty"`
+	reports.Header
 	// Groups have its services as it was last seen to run them. Omitted counts those for which the report has no room.
 	Groups  []Group `json:"groups,omitempty"`
 	Omitted int     `json:"omitted,omitempty"`
@@ -52,14 +41,6 @@ type Answer struct {
 	AwaitsHost bool `json:"awaits_host,omitempty"`
 }
 
-// ReportDir returns the directory of all such reports, below the root of lbsync's reports. No prefix has this name there.
-func ReportDir(root string) string { return root + dirs.SettingsReports }
-
-// Key returns where the report is written. It has the shape that access rules allow a load balancer.
-func (r Report) Key(root string) string {
-	return fmt.Sprintf("%s/%s.%08x", ReportDir(root), r.Name, crc32.ChecksumIEEE([]byte(r.Config+"\x00"+r.Member)))
-}
-
 // Text returns the report as it is written into the registry.
 func (r Report) Text() string { return text.MustJSON("settings report", r) }
 
@@ -73,14 +54,6 @@ func ParseReport(text string) (Report, error) {
 		return Report{}, errors.New("invalid settings report")
 	}
 	return r, nil
-}
-
-// Balancer returns the name that people know the load balancer by.
-func (r Report) Balancer() string {
-	if r.Kind == KindFeed {
-		return r.Name + " feed"
-	}
-	return r.Name + " " + filepath.Base(r.Config)
 }
 
 // StatesOf returns nil if the report lacks the service.

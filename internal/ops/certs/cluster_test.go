@@ -22,6 +22,7 @@ import (
 	"rollcall/internal/model/https/httpstest"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
+	"rollcall/internal/ops"
 	"rollcall/internal/ops/certs"
 	"rollcall/internal/ops/routes"
 	"rollcall/internal/server/node/nodetest"
@@ -88,10 +89,13 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return w.Result(), nil
 	case question != "":
 		target, _ := route.ParseTarget(nodetest.Get(c.T, c.Client, name.Key()))
-		answer := route.Report{Name: "lb1", Kind: "haproxy", Config: "/lb.cfg", Member: "lb1", Services: []string{"blue", "green"}}
+		answer := route.Report{
+			Header:   reports.Header{Name: "lb1", Kind: "haproxy", Config: "/lb.cfg", Member: "lb1"},
+			Services: []string{"blue", "green"},
+		}
 		answer.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
 		answer.Answers = map[string]route.State{question: {Name: name, Target: target}}
-		c.set(answer.Key(root), answer.Text())
+		c.set(reports.Routes.Key(root, answer.Header), answer.Text())
 	case r.Method == http.MethodPut || r.Method == http.MethodDelete:
 		c.written = append(c.written, strings.TrimPrefix(key, dirs.HTTPS+"/"))
 	}
@@ -113,8 +117,11 @@ func (c *cluster) join(name string, knowsHTTPS bool) {
 }
 
 func (c *cluster) report(served https.Served, lines ...string) {
-	r := https.Report{Name: "lb1", Config: "/lb.cfg", Member: "lb1", Lines: lines, Sites: map[https.Name]https.Served{shop: served}}
-	c.set(r.Key(root), r.Text())
+	r := https.Report{
+		Header: reports.Header{Name: "lb1", Config: "/lb.cfg", Member: "lb1"}, Lines: lines,
+		Sites: map[https.Name]https.Served{shop: served},
+	}
+	c.set(reports.HTTPS.Key(root, r.Header), r.Text())
 }
 
 func (c *cluster) enable() { c.run("enable "+caURL, 0, "") }
@@ -159,7 +166,7 @@ func (c *cluster) run(line string, code int, text string) string {
 	c.check(err)
 	defer observed.Close()
 	var out strings.Builder
-	o := certs.Operator{Source: snapshot.Source{Client: observed, Reports: root}, Progress: &out}
+	o := certs.Operator{Session: ops.Session{Source: snapshot.Source{Client: observed, Reports: root}, Progress: &out}}
 	o.Done = func(change certs.Change) error {
 		out.WriteString(change.String() + "\n")
 		return nil
@@ -182,7 +189,7 @@ func (c *cluster) dispatch(o certs.Operator, line string) error {
 	args := slices.DeleteFunc(strings.Fields(line), func(arg string) bool { return strings.HasPrefix(arg, "--") })
 	names := []https.Name{https.Name(args[len(args)-1])}
 	force := strings.Contains(line, "--force")
-	router := routes.Operator{Source: o.Source, Wait: o.Wait, Progress: o.Progress, Done: func(routes.Change) error { return nil }}
+	router := routes.Operator{Session: o.Session, Done: func(routes.Change) error { return nil }}
 	switch args[0] {
 	case "enable":
 		ca, _ := certs.ParseCA(args[len(args)-1])
@@ -221,13 +228,12 @@ func (c *cluster) upload(o certs.Operator, ca httpstest.Pair, names []string, fo
 }
 
 func exitCode(err error) int {
-	_, isRefused := errors.AsType[*certs.RefusedError](err)
-	_, isRouteRefused := errors.AsType[*routes.RefusedError](err)
+	_, isRefused := errors.AsType[*ops.RefusedError](err)
 	unmet, isUnmet := errors.AsType[*wait.Error](err)
 	switch {
 	case err == nil:
 		return 0
-	case isRefused, isRouteRefused, snapshot.IsDenied(err):
+	case isRefused, snapshot.IsDenied(err):
 		return 4
 	case isUnmet && unmet.Unknown:
 		return 7

@@ -12,7 +12,7 @@ import (
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/https"
-	"rollcall/internal/model/route"
+	"rollcall/internal/model/reports"
 )
 
 // A Listing is what the registry and the load balancers have about HTTPS. It has no key material.
@@ -76,7 +76,7 @@ func (v view) balancers() []Balancer {
 	}
 	for _, m := range v.Older {
 		switch name := wait.Silent(m).Name; {
-		case v.routes.ReportOf(m).Kind == route.KindFeed:
+		case v.routes.ReportOf(m).Kind == reports.KindFeed:
 		case v.Account != "":
 			all = append(all, Balancer{Name: name, Error: usesScript, usesScript: true})
 		default:

@@ -8,28 +8,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
-	"time"
 
 	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/ops"
 	"rollcall/registry/client"
 )
 
 // An Operator changes certificates.
 type Operator struct {
-	snapshot.Source
-	// Wait is the maximum time for the CA and all load balancers; zero is no wait.
-	Wait time.Duration
-	// Flags are appended to the commands that it suggests, so that they reach the same cluster.
-	Flags []string
-	// Done is called when the registry has a change, before the wait. Progress gets warnings, and a line for each load balancer.
-	Done     func(Change) error
-	Progress io.Writer
+	ops.Session
+	// Done is called when the registry has a change, before the wait.
+	Done func(Change) error
 }
 
 // A Change is what an [Operator] has written.
@@ -81,15 +73,6 @@ func (p *plan) expect(g goal) {
 	p.goals = append(p.goals, g)
 }
 
-// A RefusedError says why nothing was written.
-type RefusedError struct{ message string }
-
-func (e *RefusedError) Error() string { return e.message }
-
-func refuse(format string, args ...any) error {
-	return &RefusedError{text.Printable(fmt.Sprintf(format, args...))}
-}
-
 // apply carries out a plan. The view is from before it.
 func (o Operator) apply(ctx context.Context, v view, p *plan) error {
 	if err := o.write(ctx, p.edits...); err != nil {
@@ -111,7 +94,7 @@ func (o Operator) apply(ctx context.Context, v view, p *plan) error {
 	}
 	for _, b := range v.balancers() {
 		if b.Error != "" && next.IsUsed() {
-			o.printf("Warning:  %s: %s", b.Name, b.Error)
+			o.Printf("Warning:  %s: %s", b.Name, b.Error)
 		}
 	}
 	return nil
@@ -124,7 +107,7 @@ func (o Operator) write(ctx context.Context, edits ...edit) error {
 			continue
 		}
 		if i > 0 { // An interrupt prints no error.
-			o.printf("Warning:  the change is incomplete; repeat the command")
+			o.Printf("Warning:  the change is incomplete; repeat the command")
 		}
 		return fmt.Errorf("failed to write %s: %w", e.key, err)
 	}
@@ -151,7 +134,7 @@ func (o Operator) seal(ctx context.Context, keyPEM string) (string, error) {
 	sealed, err := o.Client.SealKey(ctx, keyPEM)
 	if errors.Is(err, client.ErrNoHTTPS) {
 		const remedy = `upgrade the nodes, or see docs/https.md if they were not set up with "registry init"`
-		return "", refuse("no node that answers can manage certificates, which needs this version and the cluster CA; %s", remedy)
+		return "", ops.Refuse("no node that answers can manage certificates, which needs this version and the cluster CA; %s", remedy)
 	}
 	return sealed, err
 }
@@ -173,13 +156,5 @@ func (o Operator) waitingCommand(args ...string) string {
 	if o.Wait == 0 {
 		args = append(args, "--wait=1m")
 	}
-	words := []string{"registry"}
-	for _, word := range slices.Concat(args, o.Flags) {
-		words = append(words, text.ShellWord(word))
-	}
-	return strings.Join(words, " ")
-}
-
-func (o Operator) printf(format string, args ...any) {
-	fmt.Fprintln(o.Progress, text.Printable(fmt.Sprintf(format, args...)))
+	return o.Command(args...)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
@@ -24,8 +25,8 @@ func TestEnable(t *testing.T) {
 		}
 	})
 	inCluster(t, "an exemption from before ends no wait", func(c *cluster) {
-		exempt := https.Report{Name: "lb1", Config: "/lb.cfg", Member: "lb1", IsExempt: true, AwaitsOptIn: true}
-		c.set(exempt.Key(root), exempt.Text())
+		exempt := https.Report{Header: reports.Header{Name: "lb1", Config: "/lb.cfg", Member: "lb1"}, IsExempt: true, AwaitsOptIn: true}
+		c.set(reports.HTTPS.Key(root, exempt.Header), exempt.Text())
 		time.AfterFunc(10*time.Second, func() { c.report(https.Served{}) })
 		c.run("enable --wait "+caURL, 0, "lb1 lb.cfg: is ready")
 	})

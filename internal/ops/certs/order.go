@@ -5,6 +5,7 @@ import (
 
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/https"
+	"rollcall/internal/ops"
 )
 
 // Add has the nodes order and renew certificates for some names, with or without a route.
@@ -14,12 +15,12 @@ func (o Operator) Add(ctx context.Context, names []https.Name, noRedirect bool) 
 		return err
 	}
 	if !v.CanOrder() {
-		return refuse("nothing added: %s", notEnabled)
+		return ops.Refuse("nothing added: %s", notEnabled)
 	}
 	p := newPlan("add")
 	for _, name := range names {
 		if err := name.CheckOrderable(v.CA); err != nil {
-			return refuse("nothing added: %s: %v", name, err)
+			return ops.Refuse("nothing added: %s: %v", name, err)
 		}
 		if noRedirect {
 			p.set(name.Key(https.ModesDir), string(https.NoRedirect))
@@ -71,7 +72,7 @@ func (o Operator) Renew(ctx context.Context, names []https.Name) error {
 	p := newPlan("renew")
 	for _, name := range names {
 		if s := v.site(name).Wanted; !s.IsManaged {
-			return refuse("nothing renewed: %s: %s", name, v.whyUnmanaged(s))
+			return ops.Refuse("nothing renewed: %s: %s", name, v.whyUnmanaged(s))
 		}
 		previous := idOf(v.Issued[name].Certificate)
 		p.edits = append(p.edits, request(name, previous))

@@ -6,6 +6,7 @@ import (
 
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/route"
+	"rollcall/internal/ops"
 )
 
 // Remove takes a certificate off the load balancers for each name: the upload that lists it, or else the CA's. Unless force is true, it
@@ -33,10 +34,10 @@ func (o Operator) Remove(ctx context.Context, names []https.Name, force bool) er
 	if stranded := v.stranded(next); len(stranded) > 0 && !force {
 		const format = "nothing removed: visitors of %s are redirected to HTTPS, which browsers remember, and would get no certificate. " +
 			"%s. Use --force to remove it anyway"
-		return refuse(format, list(stranded), o.wayWithoutGap(v, stranded))
+		return ops.Refuse(format, list(stranded), o.wayWithoutGap(v, stranded))
 	}
 	if others := v.othersLosing(next, names); len(others) > 0 && !force {
-		return refuse("nothing removed: the same upload is the only certificate of %s. Use --force to remove it anyway", list(others))
+		return ops.Refuse("nothing removed: the same upload is the only certificate of %s. Use --force to remove it anyway", list(others))
 	}
 	p.addRemoved(v, next, names)
 	return o.apply(ctx, v, p)
@@ -59,9 +60,9 @@ func (v view) checkExists(name https.Name) error {
 	case hasKey, v.Uploaded[name].IsRemoved, v.Added[name], v.site(name).Wanted.IsManaged:
 		return nil
 	case v.visited(name).Wanted.Certificate != nil:
-		return refuse("nothing removed: %s has no certificate of its own; to remove its wildcard, name '%s'", name, name.Wildcard())
+		return ops.Refuse("nothing removed: %s has no certificate of its own; to remove its wildcard, name '%s'", name, name.Wildcard())
 	}
-	return refuse(`nothing removed: %s has no certificate; run "registry https ls" for a list`, name)
+	return ops.Refuse(`nothing removed: %s has no certificate; run "registry https ls" for a list`, name)
 }
 
 // stranded returns the names with a route and a redirect that lose their usable certificate.

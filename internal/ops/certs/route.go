@@ -47,7 +47,7 @@ func (o Operator) BeforeRoute(ctx context.Context, c RouteChange) (https.Mode, e
 	}
 	err := o.write(ctx, edits...)
 	if err != nil && c.movesTraffic() {
-		o.printf("Warning:  --https %s is not stored: %v", c.Mode, err)
+		o.Printf("Warning:  --https %s is not stored: %v", c.Mode, err)
 		return "", nil
 	}
 	return c.Mode, err
@@ -65,7 +65,7 @@ func (o Operator) AfterRoute(ctx context.Context, c RouteChange, deadline time.T
 	defer cancel()
 	v, takesPart, err := readIfAsked(limited, o.Source, c.Mode)
 	if err != nil && mayWait && (c.Mode != "" || !snapshot.IsDenied(err)) {
-		o.printf("Warning:  failed to read whether %s has HTTPS: %v", c.domain(), err)
+		o.Printf("Warning:  failed to read whether %s has HTTPS: %v", c.domain(), err)
 		return ctx.Err()
 	}
 	if !takesPart {
@@ -75,7 +75,7 @@ func (o Operator) AfterRoute(ctx context.Context, c RouteChange, deadline time.T
 	isAsked := !c.movesTraffic() && (c.Mode != "" || o.isFirst(limited, c, s))
 	if !s.Wanted.IsExpected {
 		if s.Wanted.Mode != https.Off && (c.Mode != "" || isAsked && v.IsEnabled) {
-			o.printf("Note:  %s gets no certificate: %s", s.Name, v.whyUnmanaged(s.Wanted))
+			o.Printf("Note:  %s gets no certificate: %s", s.Name, v.whyUnmanaged(s.Wanted))
 		}
 		return nil
 	}
@@ -85,7 +85,7 @@ func (o Operator) AfterRoute(ctx context.Context, c RouteChange, deadline time.T
 		return nil
 	}
 	if !v.isValid(s.Wanted.Certificate) {
-		o.printf("Waiting for the certificate of %s", s.Name)
+		o.Printf("Waiting for the certificate of %s", s.Name)
 	}
 	if err := o.await(ctx, v, []goal{{name: s.Name}}, max(noteTimeout, time.Until(deadline))); err != nil {
 		const format = "%w\nThe route stays. To try again: %s"
@@ -127,7 +127,7 @@ func (o Operator) retry(ctx context.Context, v view, c RouteChange) bool {
 	}
 	err := o.write(ctx, request(s.Name, ""))
 	if err != nil {
-		o.printf("Warning:  the certificate is not ordered again: %v", err)
+		o.Printf("Warning:  the certificate is not ordered again: %v", err)
 	}
 	return err == nil
 }
@@ -136,13 +136,13 @@ func (o Operator) warnOfSite(v view, c RouteChange, isRetried bool) {
 	s := v.site(c.domain())
 	switch {
 	case s.State == status.SiteOrdering:
-		o.printf("Note:  %s has no HTTPS yet; its certificate is being ordered", s.Name)
+		o.Printf("Note:  %s has no HTTPS yet; its certificate is being ordered", s.Name)
 	case s.State == status.SiteFailed && isRetried:
-		o.printf("Warning:  %s has no HTTPS yet; the nodes were asked to try again after this earlier failure:", s.Name)
+		o.Printf("Warning:  %s has no HTTPS yet; the nodes were asked to try again after this earlier failure:", s.Name)
 	case s.State == status.SiteFailed:
-		o.printf("Warning:  %s has no HTTPS, because its latest order has failed", s.Name)
+		o.Printf("Warning:  %s has no HTTPS, because its latest order has failed", s.Name)
 	case s.State == status.SiteExpired, s.State == status.SiteMissing, s.State == status.SiteRevoked:
-		o.printf("Warning:  the certificate of %s is %s", s.Name, s.State)
+		o.Printf("Warning:  the certificate of %s is %s", s.Name, s.State)
 	default:
 		return
 	}
@@ -150,12 +150,12 @@ func (o Operator) warnOfSite(v view, c RouteChange, isRetried bool) {
 		s.RetryAt = time.Time{}
 	}
 	for _, note := range v.listed(s).notes(nil) {
-		o.printf("  %s", note)
+		o.Printf("  %s", note)
 	}
 	if isRetried && s.State != status.SiteFailed {
-		o.printf("  the nodes were asked to try again")
+		o.Printf("  the nodes were asked to try again")
 	}
-	o.printf("  To wait for HTTPS: %s", o.routeCommand(c, s.Wanted.Mode))
+	o.Printf("  To wait for HTTPS: %s", o.routeCommand(c, s.Wanted.Mode))
 }
 
 func (o Operator) routeCommand(c RouteChange, mode https.Mode) string {
@@ -169,9 +169,9 @@ func (o Operator) AfterRouteRemoval(ctx context.Context, name route.Name) {
 	switch {
 	case s == nil || s.Wanted.Certificate == nil || s.IsUploaded:
 	case s.Wanted.IsManaged && len(s.Wanted.Routes) == 0:
-		o.printf(`Note:  the certificate of %s was added by name, and is renewed until "registry https rm %[1]s"`, s.Name)
+		o.Printf(`Note:  the certificate of %s was added by name, and is renewed until "registry https rm %[1]s"`, s.Name)
 	case !s.Wanted.IsManaged:
-		o.printf("Note:  the certificate of %s is no longer renewed, and expires on %s", s.Name, day(s.Expires))
+		o.Printf("Note:  the certificate of %s is no longer renewed, and expires on %s", s.Name, day(s.Expires))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/https"
+	"rollcall/internal/ops"
 	"rollcall/internal/security/sitekeys"
 )
 
@@ -33,14 +34,14 @@ func (o Operator) Set(ctx context.Context, u Upload, roots *x509.CertPool, force
 	c := &https.Certificate{Chain: u.chain, Key: key, Origin: https.Origin{Stored: v.nextUploadTime(), IsUploaded: true}}
 	p := v.planUpload(c)
 	if u.unrelated > 0 {
-		o.printf("Warning:  left out %s: expired, or not part of the chain", text.Count(u.unrelated, "certificate"))
+		o.Printf("Warning:  left out %s: expired, or not part of the chain", text.Count(u.unrelated, "certificate"))
 	}
 	if !sitekeys.IsTrusted(c.Chain, roots, v.now) {
 		if trusted := v.trusted(p.Names, roots); len(trusted) > 0 && !force {
 			const format = "certificate not set: it would replace a trusted one for %s, and %s. Use --force to set it anyway"
-			return refuse(format, list(trusted), whyUntrusted(c))
+			return ops.Refuse(format, list(trusted), whyUntrusted(c))
 		}
-		o.printf("Warning:  %s", whyUntrusted(c))
+		o.Printf("Warning:  %s", whyUntrusted(c))
 	}
 	return o.apply(ctx, v, p)
 }

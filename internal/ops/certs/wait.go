@@ -13,7 +13,7 @@ import (
 
 // await returns when all goals are met. Without any, it waits until the load balancers are ready for certificates.
 func (o Operator) await(ctx context.Context, v view, goals []goal, limit time.Duration) error {
-	rollout := wait.NewRollout(ctx, o.Source, limit, o.Progress, https.ReportDir(o.Reports), reports.MemberDir(o.Reports))
+	rollout := o.Follow(ctx, reports.HTTPS, limit)
 	defer rollout.Close()
 	rollout.Census.Update(ctx, o.Source, v.present())
 	var achieved []string

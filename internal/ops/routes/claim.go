@@ -194,7 +194,7 @@ type claimBalancer struct {
 
 // readBalancers returns the load balancers, each as often as it has names for the service.
 func (c *Claims) readBalancers(ctx context.Context) (balancers []claimBalancer, err error) {
-	routeReports, err := c.src.List(ctx, route.ReportDir(c.src.Reports))
+	routeReports, err := c.src.List(ctx, reports.Routes.Dir(c.src.Reports))
 	if err != nil || len(routeReports) == 0 {
 		return nil, err
 	}
@@ -206,13 +206,13 @@ func (c *Claims) readBalancers(ctx context.Context) (balancers []claimBalancer, 
 		}
 		before := len(balancers)
 		for _, hosts := range hostReports {
-			if hosts.Name == r.Name && (hosts.Config == r.Config || r.Kind == route.KindFeed) {
+			if hosts.Name == r.Name && (hosts.Config == r.Config || r.Kind == reports.KindFeed) {
 				balancers = append(balancers, claimBalancer{r, hosts.Service})
 			}
 		}
 		switch {
 		case len(balancers) > before:
-		case r.Kind == route.KindFeed: // It need not report hosts.
+		case r.Kind == reports.KindFeed: // It need not report hosts.
 			balancers = append(balancers, claimBalancer{r, path.Base(c.dir)})
 		default:
 			balancers = append(balancers, claimBalancer{Report: r})

@@ -56,9 +56,9 @@ func confirmation(b route.Report, target route.Target) string {
 	switch isRemoval := target == (route.Target{}); {
 	case b.Stopped:
 		return "is stopped; it has the change when it starts"
-	case b.Kind == route.KindFeed && isRemoval:
+	case b.Kind == reports.KindFeed && isRemoval:
 		return "no longer offers the route; its readers cannot be seen"
-	case b.Kind == route.KindFeed:
+	case b.Kind == reports.KindFeed:
 		return fmt.Sprintf("offers %s; its readers cannot be seen", target)
 	case isRemoval:
 		return "has removed the route"

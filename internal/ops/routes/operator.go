@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -17,22 +16,18 @@ import (
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
+	"rollcall/internal/ops"
 	"rollcall/internal/ops/certs"
 	"rollcall/registry/client"
 )
 
 // An Operator changes routes.
 type Operator struct {
-	snapshot.Source
-	// Wait is the maximum time for the checks and for all load balancers to confirm a change; zero is no wait.
-	Wait time.Duration
+	ops.Session
 	// HTTPS is the mode that Set stores for the domain; empty if it stays.
 	HTTPS https.Mode
-	// Flags are appended to the command that undoes a change, so that it reaches the same cluster.
-	Flags []string
-	// Done is called when the registry has a change, before the wait. Progress gets warnings, and a line for each load balancer.
-	Done     func(Change) error
-	Progress io.Writer
+	// Done is called when the registry has a change, before the wait.
+	Done func(Change) error
 }
 
 // A Change is what an [Operator] has written.
@@ -70,15 +65,6 @@ func (c Change) String() string {
 	return line
 }
 
-// A RefusedError says why nothing was written.
-type RefusedError struct{ message string }
-
-func (e *RefusedError) Error() string { return e.message }
-
-func refuse(format string, args ...any) error {
-	return &RefusedError{text.Printable(fmt.Sprintf(format, args...))}
-}
-
 // Set writes the operator's route. Unless force is true, it first checks that the load balancers can serve it.
 func (o Operator) Set(ctx context.Context, name route.Name, target route.Target, force bool) error {
 	w := o.newWaiter(ctx, name, target)
@@ -89,12 +75,14 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 	}
 	change := o.newChange(v, name, target)
 	site := certs.RouteChange{Name: name, Target: target, Previous: change.Previous, Mode: o.HTTPS, Began: time.Now()}
-	change.HTTPS, err = o.certifier().BeforeRoute(ctx, site)
+	certificates := certs.Operator{Session: o.Session}
+	change.HTTPS, err = certificates.BeforeRoute(ctx, site)
 	if err != nil {
 		return fmt.Errorf("route %s not set: %w", name, err)
 	}
 	if _, err := o.Client.Set(ctx, name.Key(), target.String(), client.SetOptions{}); client.IsNotFile(err) {
-		return refuse(`failed to set route %s: %s is a directory; remove it with "registry rm --recursive %[2]s"`, name, text.ShellWord(name.Key()))
+		return ops.Refuse(`failed to set route %s: %s is a directory; remove it with "registry rm --recursive %[2]s"`, name,
+			text.ShellWord(name.Key()))
 	} else if err != nil {
 		return fmt.Errorf("failed to set route %s: %w", name, err)
 	}
@@ -112,11 +100,7 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 	if err != nil {
 		return err
 	}
-	return o.certifier().AfterRoute(ctx, site, w.Deadline)
-}
-
-func (o Operator) certifier() certs.Operator {
-	return certs.Operator{Source: o.Source, Wait: o.Wait, Flags: o.Flags, Progress: o.Progress}
+	return certificates.AfterRoute(ctx, site, w.Deadline)
 }
 
 // newChange describes a change. The view is from before it.
@@ -127,9 +111,9 @@ func (o Operator) newChange(v *snapshot.Routes, name route.Name, target route.Ta
 	switch c.Previous {
 	case target:
 	case route.Target{}:
-		c.Undo = o.command("route", "rm", string(name))
+		c.Undo = o.Command("route", "rm", string(name))
 	default: // Also for a host's route: "route rm" would remove that, too.
-		c.Undo = o.command(append([]string{"route", "set", string(name)}, strings.Fields(c.Previous.String())...)...)
+		c.Undo = o.Command(append([]string{"route", "set", string(name)}, strings.Fields(c.Previous.String())...)...)
 	}
 	return c
 }
@@ -146,28 +130,15 @@ func kept(v *snapshot.Routes, name route.Name) route.Target {
 	return route.Target{}
 }
 
-// command returns a command line to copy.
-func (o Operator) command(args ...string) string {
-	words := []string{"registry"}
-	for _, word := range slices.Concat(args, o.Flags) {
-		words = append(words, text.ShellWord(word))
-	}
-	return strings.Join(words, " ")
-}
-
-func (o Operator) printf(format string, args ...any) {
-	fmt.Fprintln(o.Progress, text.Printable(fmt.Sprintf(format, args...)))
-}
-
 // warn names the load balancers that will not serve a route as it is written.
 func (o Operator) warn(v *snapshot.Routes, wanted route.Route) {
 	for _, r := range v.Reports {
 		if fault := r.Check(wanted); fault.Reason != "" && fault.Reason != route.OtherDomain {
-			o.printf("Warning:  %s: %s", r.Balancer(), fault)
+			o.Printf("Warning:  %s: %s", r.Balancer(), fault)
 		}
 	}
 	for _, m := range v.Silent {
-		o.printf("Warning:  %s", wait.Silent(m))
+		o.Printf("Warning:  %s", wait.Silent(m))
 	}
 }
 
@@ -186,6 +157,6 @@ func (o Operator) mentionUnrouted(ctx context.Context, v *snapshot.Routes, targe
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		o.printf("Note:  routes are off on %s, which will not follow this route; see %s", strings.Join(slices.Compact(names), ", "), DocTurnOn)
+		o.Printf("Note:  routes are off on %s, which will not follow this route; see %s", strings.Join(slices.Compact(names), ", "), DocTurnOn)
 	}
 }

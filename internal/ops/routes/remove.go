@@ -12,6 +12,8 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/route"
+	"rollcall/internal/ops"
+	"rollcall/internal/ops/certs"
 	"rollcall/registry/client"
 )
 
@@ -37,7 +39,7 @@ func (o Operator) Remove(ctx context.Context, name route.Name) error {
 		return err
 	}
 	err = w.awaitApplied(ctx, change)
-	o.certifier().AfterRouteRemoval(ctx, name)
+	certs.Operator{Session: o.Session}.AfterRouteRemoval(ctx, name)
 	return err
 }
 
@@ -71,7 +73,7 @@ func (o Operator) checkExists(ctx context.Context, v *snapshot.Routes, name rout
 }
 
 func noSuchRoute(name string) error {
-	return refuse(`route %s not found; run "registry route ls" for a list`, name)
+	return ops.Refuse(`route %s not found; run "registry route ls" for a list`, name)
 }
 
 // remove deletes the host's key before the operator's, which hides it: no request goes there in between.
@@ -123,7 +125,7 @@ func (o Operator) RemoveKey(ctx context.Context, listed string) error {
 	}
 	change := Change{Name: route.Name(text.Printable(listed))}
 	if text.Printable(key+value) == key+value {
-		change.Undo = Operator{Flags: withoutRouteFlags(o.Flags)}.command("set", key, value)
+		change.Undo = ops.Session{Flags: withoutRouteFlags(o.Flags)}.Command("set", key, value)
 	}
 	return o.Done(change)
 }

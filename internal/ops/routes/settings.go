@@ -16,9 +16,9 @@ const compareTimeout = 2 * time.Second
 func (o Operator) warnOfSettings(ctx context.Context, c Change) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	tuner := services.Operator{Source: o.Source, Flags: o.Flags, Progress: o.Progress}
+	settings := services.Operator{Session: o.Session}
 	for _, sw := range switches(c, o.fallbacks(ctx, c)) {
-		tuner.WarnOfDifferences(ctx, sw)
+		settings.WarnOfDifferences(ctx, sw)
 	}
 }
 

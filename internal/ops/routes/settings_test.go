@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
@@ -14,7 +15,7 @@ func TestSettingsNeverFailARoute(t *testing.T) {
 		s.publish(lb1)
 		s.setRoutes(keys{"a.test": "blue"})
 		s.Source = s.observed(func(_, key string) {
-			if strings.HasPrefix(key, setting.ReportDir(root)) {
+			if strings.HasPrefix(key, reports.Settings.Dir(root)) {
 				time.Sleep(limit)
 			}
 		})

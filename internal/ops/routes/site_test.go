@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
+	"rollcall/internal/ops"
 	"rollcall/internal/ops/routes"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
@@ -42,8 +43,9 @@ var (
 
 func newBalancer(digit string) balancer {
 	return balancer{Report: route.Report{
-		Name: "lb" + digit, Kind: "haproxy", Config: "/lb.cfg", Member: "0000000" + digit, Services: []string{"blue", "green"},
-		Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}, FromHosts: true}},
+		Header:   reports.Header{Name: "lb" + digit, Kind: "haproxy", Config: "/lb.cfg", Member: "0000000" + digit},
+		Services: []string{"blue", "green"},
+		Limits:   route.Limits{{Domains: []string{"*"}, Services: []string{"*"}, FromHosts: true}},
 	}}
 }
 
@@ -87,7 +89,7 @@ func (b balancer) kind(kind string) balancer {
 }
 
 func (b balancer) feed() balancer {
-	b.Kind = route.KindFeed
+	b.Kind = reports.KindFeed
 	return b
 }
 
@@ -174,7 +176,7 @@ func (s *site) wantRoutes(want keys) {
 func (s *site) publish(all ...balancer) {
 	for _, b := range all {
 		if !b.isSilent {
-			s.set(b.Key(root), b.Text())
+			s.set(reports.Routes.Key(root, b.Header), b.Text())
 		}
 		s.set(b.member().Key(root), b.member().Text())
 	}
@@ -221,7 +223,7 @@ const (
 )
 
 func exitOf(err error) exit {
-	_, isRefused := errors.AsType[*routes.RefusedError](err)
+	_, isRefused := errors.AsType[*ops.RefusedError](err)
 	unmet, isUnmet := errors.AsType[*wait.Error](err)
 	switch {
 	case err == nil:
@@ -251,7 +253,7 @@ type command struct {
 // start runs "set NAME TARGET" or "rm NAME", with --wait or --force, until it ends or waits.
 func (s *site) start(line string) *command {
 	c := &command{site: s, done: make(chan struct{})}
-	o := routes.Operator{Source: s.Source, Progress: &c.output, Done: func(change routes.Change) error {
+	o := routes.Operator{Session: ops.Session{Source: s.Source, Progress: &c.output}, Done: func(change routes.Change) error {
 		c.output.WriteString(change.String() + "\n")
 		return nil
 	}}

@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
+	"rollcall/internal/ops"
 )
 
 // firstCheckWait is how long a command without a wait gives the first check of a new host.
@@ -33,12 +34,8 @@ type waiter struct {
 }
 
 func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.Target) *waiter {
-	var keys []string
-	if o.Wait > 0 {
-		keys = []string{name.Key(), route.ReportDir(o.Reports), reports.MemberDir(o.Reports), dirs.Checks}
-	}
 	return &waiter{
-		Operator: o, Rollout: wait.NewRollout(ctx, o.Source, cmp.Or(o.Wait, firstCheckWait), o.Progress, keys...),
+		Operator: o, Rollout: o.Follow(ctx, reports.Routes, cmp.Or(o.Wait, firstCheckWait), name.Key(), dirs.Checks),
 		wanted: route.Route{Name: name, Target: target}, checks: wait.NewChecks(o.Source, o.Wait),
 	}
 }
@@ -72,12 +69,12 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes
 	done, err := check(ctx)
 	if err == nil && !done {
 		if !o.isRoutine {
-			w.printf("Waiting to set the route: %s", o.text)
+			w.Printf("Waiting to set the route: %s", o.text)
 		}
 		_, err = w.Until(ctx, w.Deadline, check)
 	}
 	if err == nil && o.text != "" {
-		err = refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text+o.fix)
+		err = ops.Refuse("route %s not set: %s. Use --force to set it anyway", w.wanted.Name, o.text+o.fix)
 	}
 	return v, err
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
@@ -104,13 +105,13 @@ func TestEventsDuringAWait(t *testing.T) {
 			s.answer(lb1, "green", "")
 		}, succeeds, early, "lb1 lb.cfg: serves green"},
 
-		{"lb1 falls silent", func(s *site) { s.remove(lb1.Key(root)) }, unknown, late, "--forget lb1.00000001"},
+		{"lb1 falls silent", func(s *site) { s.remove(reports.Routes.Key(root, lb1.Header)) }, unknown, late, "--forget lb1.00000001"},
 		{"lb1 falls silent, and lb2 goes back", func(s *site) {
-			s.remove(lb1.Key(root))
+			s.remove(reports.Routes.Key(root, lb1.Header))
 			s.answer(lb2, "blue", "")
 		}, fails, late, "still has blue"},
 		{"the registry loses lb1", func(s *site) {
-			s.remove(lb1.Key(root))
+			s.remove(reports.Routes.Key(root, lb1.Header))
 			s.remove(lb1.member().Key(root))
 		}, unknown, late, "lb1 lb.cfg: it vanished"},
 		{"lb1 is forgotten", func(s *site) {

@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/ops/certs"
 )
@@ -132,7 +133,7 @@ func decide(b route.Report, entries route.Entries, req Request, pools []hoststat
 	rule, matches := b.Table(entries).Match(req.Host, req.Path)
 	d := Decision{
 		Route: rule.Name, Target: rule.Target, FromHost: rule.FromHost, Unavailable: matches && !b.Stopped && !b.CanServe(rule.To),
-		Problems: problemsUpTo(b, entries, req, rule), Stopped: b.Stopped, Error: b.Error, Feed: b.Kind == route.KindFeed,
+		Problems: problemsUpTo(b, entries, req, rule), Stopped: b.Stopped, Error: b.Error, Feed: b.Kind == reports.KindFeed,
 	}
 	for side := range rule.Target.Sides {
 		to := Destination{Service: side.Service, Share: rule.To.ShareOf(side.Service), Hosts: hostsOf(b, side.Service, pools)}

@@ -113,11 +113,7 @@ func flagsOf(values setting.Values) []string {
 	return args
 }
 
-// command returns a command line to copy.
+// command returns a line of "registry service" to copy.
 func (o Operator) command(verb, service string, args ...string) string {
-	words := []string{"registry", "service", verb, service}
-	for _, word := range slices.Concat(args, o.Flags) {
-		words = append(words, text.ShellWord(word))
-	}
-	return strings.Join(words, " ")
+	return o.Command(slices.Concat([]string{"service", verb, service}, args)...)
 }

@@ -31,7 +31,7 @@ func (o Operator) warnOfSwitch(v *snapshot.Settings, sw Switch) {
 	if len(differences) == 0 {
 		return
 	}
-	o.printf("Warning:  the settings of %s differ from those of %s:", sw.To, sw.From)
+	o.Printf("Warning:  the settings of %s differ from those of %s:", sw.To, sw.From)
 	fromValues := valuesOf(v, sw.From)
 	toValues := valuesOf(v, sw.To)
 	// --like would take its own settings from another application.
@@ -43,7 +43,7 @@ func (o Operator) warnOfSwitch(v *snapshot.Settings, sw Switch) {
 		if !d.isEverywhere {
 			where = " on " + strings.Join(d.balancers, ", ")
 		}
-		o.printf("  %s is %s for %s, and %s for %s%s", d.name, describe(d.from), sw.From, describe(d.to), sw.To, where)
+		o.Printf("  %s is %s for %s, and %s for %s%s", d.name, describe(d.from), sw.From, describe(d.to), sw.To, where)
 		value, err := d.name.Parse(plain(d.from.Value))
 		isCopied := d.from.Source == setting.FromRegistry || d.to.Source == setting.FromRegistry && d.from.Source != setting.FromYAML
 		switch {
@@ -61,13 +61,13 @@ func (o Operator) warnOfSwitch(v *snapshot.Settings, sw Switch) {
 		args = append([]string{"--like", sw.From}, args...)
 	}
 	if len(args) > 0 {
-		o.printf("  If %s should work as %s does: %s", sw.To, sw.From, o.command("set", sw.To, args...))
+		o.Printf("  If %s should work as %s does: %s", sw.To, sw.From, o.command("set", sw.To, args...))
 	}
 	if suggestsCopy && len(fromValues) == 0 {
-		o.printf("  That unsets the settings of %s. If this is a rollback, run instead: %s", sw.To, o.command("set", sw.From, "--like", sw.To))
+		o.Printf("  That unsets the settings of %s. If this is a rollback, run instead: %s", sw.To, o.command("set", sw.From, "--like", sw.To))
 	}
 	if needsEdit {
-		o.printf("  Some of these come from the load balancer's files, and change only there; see docs/services.md#what-wins")
+		o.Printf("  Some of these come from the load balancer's files, and change only there; see docs/services.md#what-wins")
 	}
 }
 

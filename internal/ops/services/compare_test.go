@@ -6,6 +6,7 @@ import (
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/setting"
+	"rollcall/internal/ops"
 )
 
 func TestSwitchWithImportedBackend(t *testing.T) {
@@ -31,7 +32,9 @@ func TestSwitchWithImportedBackend(t *testing.T) {
 	} {
 		groups := []setting.Group{{Services: []string{"web"}, States: c.web}, {Services: []string{"green"}, States: green}}
 		var out strings.Builder
-		Operator{Progress: &out}.warnOfSwitch(&snapshot.Settings{Reports: []setting.Report{{Groups: groups}}}, c.sw)
+		v := &snapshot.Settings{}
+		v.Reports = []setting.Report{{Groups: groups}}
+		Operator{Session: ops.Session{Progress: &out}}.warnOfSwitch(v, c.sw)
 		if got := out.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

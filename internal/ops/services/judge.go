@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
@@ -45,7 +46,7 @@ func judge(b setting.Report, question string, wanted setting.Values) result {
 		r.isFinal = true
 		r.refusals = refusals
 		r.Text = strings.Join(refusals, "; ")
-	case b.Unverified && !b.Stopped && !answer.AwaitsHost && b.Kind != setting.KindFeed:
+	case b.Unverified && !b.Stopped && !answer.AwaitsHost && b.Kind != reports.KindFeed:
 		r.IsUnknown = true
 		r.isFinal = true
 		r.Text = isUnverified
@@ -106,7 +107,7 @@ func confirmation(b setting.Report, answer setting.Answer, wanted setting.Values
 		return "is stopped; it has the change when it starts"
 	case answer.AwaitsHost:
 		return "will run " + list + " with the first host"
-	case b.Kind == setting.KindFeed:
+	case b.Kind == reports.KindFeed:
 		return "offers " + list + "; its readers cannot be seen"
 	}
 	return "runs " + list

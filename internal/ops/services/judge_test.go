@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
@@ -48,7 +49,7 @@ func TestJudge(t *testing.T) {
 		"stopped":            {setting.Report{Stopped: true}, follows, "cookie", "met: is stopped"},
 		"stopped, behind":    {setting.Report{Stopped: true}, follows, "none", "pending"},
 		"unverified":         {setting.Report{Unverified: true}, follows, "cookie", "unknown"},
-		"feed":               {setting.Report{Kind: setting.KindFeed}, follows, "cookie", "met: offers"},
+		"feed":               {setting.Report{Header: reports.Header{Kind: reports.KindFeed}}, follows, "cookie", "met: offers"},
 	} {
 		if c.answer != nil {
 			c.report.Answers = map[string]setting.Answer{"q": *c.answer}
@@ -69,8 +70,8 @@ func TestEachEditIsNamedOnce(t *testing.T) {
 		setting.Sticky:          {Ignored: "cookie", Help: "add y"},
 	}}}
 	_, lines := explain([]result{
-		judge(setting.Report{Name: "a", Config: "f", Answers: answers}, "q", wanted),
-		judge(setting.Report{Name: "b", Config: "f", Answers: answers}, "q", wanted),
+		judge(setting.Report{Header: reports.Header{Name: "a", Config: "f"}, Answers: answers}, "q", wanted),
+		judge(setting.Report{Header: reports.Header{Name: "b", Config: "f"}, Answers: answers}, "q", wanted),
 	})
 	const want = "a f, b f: does not follow response-timeout 5m, idle-timeout 8h: add x\na f, b f: does not follow sticky cookie: add y"
 	if got := strings.Join(lines, "\n"); got != want {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
@@ -96,7 +97,7 @@ func (b olderBalancer) help(service string, wanted setting.Values) string {
 
 func olderKey(kind, service string, name setting.Name, value string) string {
 	switch {
-	case kind == setting.KindFeed:
+	case kind == reports.KindFeed:
 		return ""
 	case name == setting.Balance, name == setting.FailOpen:
 		return name.YAMLKey() + ": " + value

@@ -8,37 +8,20 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
-	"rollcall/internal/base/text"
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/setting"
+	"rollcall/internal/ops"
 	"rollcall/registry/client"
 )
 
 // An Operator changes settings.
 type Operator struct {
-	snapshot.Source
-	// Wait is the maximum time for all load balancers to confirm a change; zero is no wait.
-	Wait time.Duration
-	// Flags are appended to the commands that it suggests, so that they reach the same cluster.
-	Flags []string
-	// Done is called when the registry has a change, before the wait. Progress gets warnings, and a line for each load balancer.
-	Done     func(Change) error
-	Progress io.Writer
-}
-
-// A RefusedError says why nothing was written.
-type RefusedError struct{ message string }
-
-func (e *RefusedError) Error() string { return e.message }
-
-func refuse(format string, args ...any) error {
-	return &RefusedError{text.Printable(fmt.Sprintf(format, args...))}
+	ops.Session
+	// Done is called when the registry has a change, before the wait.
+	Done func(Change) error
 }
 
 // Set writes some canonical values, and leaves the other settings as they are.
@@ -75,7 +58,7 @@ func (o Operator) Copy(ctx context.Context, service, from string, overrides sett
 	}
 	values := valuesOf(v.Settings, from)
 	if len(values) == 0 && !v.has(from) {
-		return refuse("settings of %s not changed: %s has no settings, and %s", service, from, v.unknownService(from))
+		return ops.Refuse("settings of %s not changed: %s has no settings, and %s", service, from, v.unknownService(from))
 	}
 	maps.Copy(values, overrides)
 	current := valuesOf(v.Settings, service)
@@ -85,7 +68,7 @@ func (o Operator) Copy(ctx context.Context, service, from string, overrides sett
 		switch {
 		case values[name] != "":
 		case source.Err != nil:
-			return refuse("settings of %s not changed: %s of %s is invalid; set or unset it first", service, name, from)
+			return ops.Refuse("settings of %s not changed: %s of %s is invalid; set or unset it first", service, name, from)
 		case current[name] != "" || hasKey: // A repeated command still waits for what the first has unset.
 			values[name] = ""
 		}
@@ -113,14 +96,14 @@ func (o Operator) warnNotCopied(v view, service, from string, values, overrides 
 		}
 	}
 	for _, line := range found.lines() {
-		o.printf("Warning:  %s", line)
+		o.Printf("Warning:  %s", line)
 	}
 	if len(local) > 0 {
-		o.printf("  To set that too: %s", o.command("set", service, flagsOf(local)...))
+		o.Printf("  To set that too: %s", o.command("set", service, flagsOf(local)...))
 	}
 	for _, e := range v.Entries {
 		if e.Service == from && e.Err != nil && !slices.Contains(setting.Names, e.Name) {
-			o.printf("Warning:  %s has the unknown setting %s, which is not copied", from, e.Name)
+			o.Printf("Warning:  %s has the unknown setting %s, which is not copied", from, e.Name)
 		}
 	}
 }
@@ -134,9 +117,9 @@ func (o Operator) apply(ctx context.Context, v view, service string, values sett
 		return err
 	}
 	if !v.has(service) && len(flagsOf(values)) > 0 {
-		o.printf("Note:  %s; the settings apply once one has it", v.unknownService(service))
+		o.Printf("Note:  %s; the settings apply once one has it", v.unknownService(service))
 	} else if !v.has(service) {
-		o.printf("Note:  %s", v.unknownService(service))
+		o.Printf("Note:  %s", v.unknownService(service))
 	}
 	if o.Wait == 0 {
 		o.warn(v, service, values)
@@ -158,10 +141,10 @@ func (o Operator) write(ctx context.Context, v view, service string, values sett
 			continue
 		}
 		if partial := o.newChange(v, service, written); partial.Undo != "" { // An interrupt prints no error.
-			o.printf("Warning:  the change may be incomplete; repeat the command, or undo it: %s", partial.Undo)
+			o.Printf("Warning:  the change may be incomplete; repeat the command, or undo it: %s", partial.Undo)
 		}
 		if client.IsNotFile(err) {
-			return refuse(`failed to set %s of %s: %s is a directory; remove it with "registry rm --recursive %[3]s"`, name, service, key)
+			return ops.Refuse(`failed to set %s of %s: %s is a directory; remove it with "registry rm --recursive %[3]s"`, name, service, key)
 		}
 		return fmt.Errorf("failed to set %s of %s: %w", name, service, err)
 	}
@@ -172,32 +155,28 @@ func (o Operator) write(ctx context.Context, v view, service string, values sett
 func (o Operator) warn(v view, service string, values setting.Values) {
 	for _, r := range v.Reports {
 		if r.Error != "" {
-			o.printf("Warning:  %s: %s", r.Balancer(), notApplied(r))
+			o.Printf("Warning:  %s: %s", r.Balancer(), notApplied(r))
 		}
 		for _, name := range namesOf(values) {
 			switch s := r.StatesOf(service)[name]; {
 			case values[name] == "":
 			case s.Ignored == values[name]:
-				o.printf("Warning:  %s: %s", r.Balancer(), ignores(name, s))
+				o.Printf("Warning:  %s: %s", r.Balancer(), ignores(name, s))
 			case s.Source == setting.FromYAML && s.Value != values[name] && (r.Kind == "haproxy" || name != setting.Sticky):
 				// Other kinds may count what lbsync.yaml has as their own way to be sticky.
-				o.printf("Warning:  %s: lbsync.yaml sets %s, and overrides the registry; --wait names the edit", r.Balancer(), name)
+				o.Printf("Warning:  %s: lbsync.yaml sets %s, and overrides the registry; --wait names the edit", r.Balancer(), name)
 			}
 		}
 	}
 	for _, b := range v.older(service) {
 		if r := b.judge(service, values); !r.IsMet {
-			o.printf("Warning:  %s", r.Answer)
+			o.Printf("Warning:  %s", r.Answer)
 		}
 	}
 	for _, a := range v.silent(service) {
-		o.printf("Warning:  %s", a)
+		o.Printf("Warning:  %s", a)
 	}
 	if setsCheck(values) && v.has(service) {
-		o.printf(`Note:  "registry status" shows in a few seconds whether the hosts pass the check`)
+		o.Printf(`Note:  "registry status" shows in a few seconds whether the hosts pass the check`)
 	}
-}
-
-func (o Operator) printf(format string, args ...any) {
-	fmt.Fprintln(o.Progress, text.Printable(fmt.Sprintf(format, args...)))
 }

@@ -103,7 +103,7 @@ func (v view) unknownService(service string) string {
 const importedSuffix = "-hosts"
 
 func identify(name, kind, config, member string) wait.Identity {
-	who := wait.Identity{Name: setting.Report{Name: name, Kind: kind, Config: config}.Balancer()}
+	who := wait.Identity{Name: setting.Report{Header: reports.Header{Name: name, Kind: kind, Config: config}}.Balancer()}
 	if member != "" {
 		who.Label = reports.Member{Name: name, ID: member}.Label()
 	}

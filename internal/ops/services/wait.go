@@ -31,8 +31,7 @@ type waiter struct {
 
 // await returns when all load balancers have confirmed a change. The view is from before it.
 func (o Operator) await(ctx context.Context, v view, change Change) error {
-	dir := setting.ServiceDir(change.Service)
-	rollout := wait.NewRollout(ctx, o.Source, o.Wait, o.Progress, dir, setting.ReportDir(o.Reports), reports.MemberDir(o.Reports))
+	rollout := o.Follow(ctx, reports.Settings, o.Wait, setting.ServiceDir(change.Service))
 	w := &waiter{Operator: o, Rollout: rollout, change: change, wanted: setting.Values{}, question: drain.NewID()}
 	defer w.Close()
 	for _, e := range change.Settings {
@@ -169,7 +168,7 @@ func (w *waiter) watchCheck(ctx context.Context, v view) error {
 		return nil
 	}
 	if time.Until(w.Deadline) < checkDelay {
-		w.printf(`Warning:  no time is left to see whether the hosts pass the check; run "registry status"`)
+		w.Printf(`Warning:  no time is left to see whether the hosts pass the check; run "registry status"`)
 		return nil
 	}
 	sleep.For(ctx, checkDelay)
@@ -184,7 +183,7 @@ func (w *waiter) watchCheck(ctx context.Context, v view) error {
 		case failed == total:
 			failing = append(failing, b.Balancer())
 		default:
-			w.printf("Warning:  %s: the check fails for %d of %d hosts", b.Balancer(), failed, total)
+			w.Printf("Warning:  %s: the check fails for %d of %d hosts", b.Balancer(), failed, total)
 		}
 	}
 	if len(failing) > 0 {

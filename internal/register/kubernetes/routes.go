@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/ops/routes"
 	"rollcall/internal/register/hooks"
@@ -86,7 +87,7 @@ func (r *routeSync) reopen() {
 
 // areRoutesUsed reports whether a load balancer takes routes.
 func (r *routeSync) areRoutesUsed(ctx context.Context) bool {
-	reports, err := r.sync.Machines.Source().List(ctx, route.ReportDir(r.sync.Machines.Reports))
+	reports, err := r.sync.Machines.Source().List(ctx, reports.Routes.Dir(r.sync.Machines.Reports))
 	return err == nil && len(snapshot.NewRoutes(nil, reports, nil).Reports) > 0
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
@@ -16,10 +17,10 @@ import (
 // maxHostRoutes bounds the routes that hosts create. They have no TTL, and each load balancer reads them all.
 const maxHostRoutes = 10000
 
-// reaches reports whether a pattern counts for a key. One for routes, settings or certificates must name their directory:
-// /*/{instance} is meant for entries.
+// reaches reports whether a pattern counts for a key. One for a topic must name its directory: /*/{instance} is meant for entries.
 func (p writeRule) reaches(key registry.Key) bool {
-	for _, dir := range []registry.Key{dirs.Routes, dirs.Settings, dirs.HTTPS} {
+	for _, topic := range reports.Topics {
+		dir := registry.Key(topic.Keys)
 		if key == dir || key.IsBelow(dir) {
 			return strings.HasPrefix(p.pattern, string(dir)+"/")
 		}

@@ -6,6 +6,7 @@ import (
 
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
@@ -45,9 +46,9 @@ func TestJoinedBalancerReadsAndReportsSettings(t *testing.T) {
 		t.Error(err)
 	}
 	for key, want := range map[string]bool{
-		setting.Report{Name: "lb1"}.Key(dirs.Reports): true,
-		setting.Report{Name: "lb2"}.Key(dirs.Reports): false,
-		setting.Key("web", setting.Sticky):            false,
+		reports.Settings.Key(dirs.Reports, reports.Header{Name: "lb1"}): true,
+		reports.Settings.Key(dirs.Reports, reports.Header{Name: "lb2"}): false,
+		setting.Key("web", setting.Sticky):                              false,
 	} {
 		if err := c.MayWrite(httpapi.Write{Key: registry.Key(key)}); (err == nil) != want {
 			t.Errorf("%s: %v", key, err)

@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/security/sitekeys"
 	"rollcall/registry"
@@ -112,11 +113,11 @@ func (c *cluster) enable(url string, names ...https.Name) {
 }
 
 func (c *cluster) report(balancer string, s https.Served, names ...https.Name) {
-	r := https.Report{Name: balancer, Thumbprint: c.account().Thumbprint(), Sites: map[https.Name]https.Served{}}
+	r := https.Report{Header: reports.Header{Name: balancer}, Thumbprint: c.account().Thumbprint(), Sites: map[https.Name]https.Served{}}
 	for _, name := range names {
 		r.Sites[name] = s
 	}
-	c.set(r.Key(dirs.Reports), r.Text())
+	c.set(reports.HTTPS.Key(dirs.Reports, r.Header), r.Text())
 }
 
 func (c *cluster) state() *snapshot.HTTPS {

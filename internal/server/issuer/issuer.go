@@ -109,7 +109,7 @@ func (i *issuer) pass(ctx context.Context) {
 	i.follow(ctx, dirs.HTTPS)
 	i.follow(ctx, dirs.Routes)
 	for _, root := range source.Roots() {
-		i.follow(ctx, https.ReportDir(root))
+		i.follow(ctx, reports.HTTPS.Dir(root))
 		i.follow(ctx, reports.MemberDir(root))
 	}
 	i.forgetEndedJobs()

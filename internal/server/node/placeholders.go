@@ -20,20 +20,10 @@ const unknownID = "00000000"
 func (n *Node) placeholdersFor(name string) (all []reports.Member) {
 	for _, file := range n.list(memberDir) {
 		if m, err := reports.ParseMember(file.Value); err == nil && m.Name == name && m.Label() == file.Key.Name() {
-			all = append(all, placeholderOf(m))
+			all = append(all, reports.Placeholder(m))
 		}
 	}
 	return all
-}
-
-// placeholderOf keeps all that a member says about its load balancer, and drops what belongs to one run of lbsync.
-func placeholderOf(m reports.Member) reports.Member {
-	m.Started = time.Time{}
-	m.SettingsFault = ""
-	m.Newer = nil
-	m.MoreNewer = 0
-	m.Ended = false
-	return m
 }
 
 // expectBalancer makes waits expect a load balancer that checks in after a shutdown, or with an expired certificate.
@@ -45,8 +35,8 @@ func (n *Node) expectBalancer(name string, isLockedOut bool) (err error) {
 	n.noteShutdowns(n.currentReporters(), time.Now()) // It may be back before the next round.
 	record, _ := n.shutdownOf(name)
 	if record.Members == nil && isLockedOut {
-		unknown := reports.Member{ID: unknownID, Name: name, Prefixes: n.allPrefixes(members), Routes: true, Settings: true, HTTPS: true}
-		record.Members = []reports.Member{unknown}
+		unknown := reports.Member{ID: unknownID, Name: name, Prefixes: n.allPrefixes(members)}
+		record.Members = []reports.Member{reports.WithAllTopics(unknown)}
 	}
 	for _, m := range record.Members {
 		isEnrolled := slices.ContainsFunc(n.members(), func(other reports.Member) bool { return other.Label() == m.Label() })

@@ -30,7 +30,7 @@ func TestPlaceholderKeepsItsTopics(t *testing.T) {
 		t.Errorf("routes: %d silent, want 1", len(v.Silent))
 	}
 	if v := snapshot.NewSettings(nil, nil, members); len(v.Silent) != 1 {
-		t.Errorf("settings: %d silent and %d too old, want 1 silent", len(v.Silent), len(v.Older))
+		t.Errorf("settings: %d silent and %d too old, want 1 silent", len(v.Silent), len(v.Others))
 	}
 	if v := snapshot.NewHTTPS(nil, nil, members, nil); len(v.Silent) != 1 {
 		t.Errorf("HTTPS: %d silent and %d too old, want 1 silent", len(v.Silent), len(v.Older))

@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/registry"
 )
@@ -18,7 +19,7 @@ import (
 func setSites(t *testing.T, store *registry.Store, n int) {
 	t.Helper()
 	ca := httpstest.NewCA("CA")
-	served := https.Report{Name: "lb1", Sites: map[https.Name]https.Served{}}
+	served := https.Report{Header: reports.Header{Name: "lb1"}, Sites: map[https.Name]https.Served{}}
 	for i := range n {
 		name := https.Name(fmt.Sprint("r", i, ".test"))
 		c := ca.Issue(time.Now(), time.Now().AddDate(1, 0, 0), string(name)).Stored(https.Origin{IsUploaded: true})
@@ -27,8 +28,8 @@ func setSites(t *testing.T, store *registry.Store, n int) {
 		set(t, store, route.Name(name).Key(), "x", 0)
 	}
 	routes := routeReport("lb1")
-	set(t, store, routes.Key("/_lbsync"), routes.Text(), 0)
-	set(t, store, served.Key("/_lbsync"), served.Text(), 0)
+	set(t, store, reports.Routes.Key("/_lbsync", routes.Header), routes.Text(), 0)
+	set(t, store, reports.HTTPS.Key("/_lbsync", served.Header), served.Text(), 0)
 }
 
 // Unchanged certificates are neither parsed nor judged for each look.

@@ -17,6 +17,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/setting"
 	"rollcall/internal/model/traffic"
@@ -55,9 +56,12 @@ func quickStart(t *testing.T, secret ...registry.Key) (*page.Page, *registry.Sto
 		set(t, store, "/_lbsync/services/web/"+name, strings.Replace(report(t, name, "/services/web", hosts...), `"x"`, `"web"`, 1), 0)
 		routes := routeReport(name)
 		routes.Services = []string{"web"}
-		set(t, store, routes.Key("/_lbsync"), routes.Text(), 0)
-		served := https.Report{Name: name, Config: routes.Config, Sites: map[https.Name]https.Served{site: {ID: cert.ID()}}}
-		set(t, store, served.Key("/_lbsync"), served.Text(), 0)
+		set(t, store, reports.Routes.Key("/_lbsync", routes.Header), routes.Text(), 0)
+		served := https.Report{
+			Header: reports.Header{Name: name, Config: routes.Config},
+			Sites:  map[https.Name]https.Served{site: {ID: cert.ID()}},
+		}
+		set(t, store, reports.HTTPS.Key("/_lbsync", served.Header), served.Text(), 0)
 		summary := traffic.Summary{Name: name, Config: routes.Config, Services: map[string]traffic.Service{"web": counted}}
 		set(t, store, summary.Key("/_lbsync"), summary.Text(), 0)
 	}
@@ -81,7 +85,7 @@ func serveUI(t *testing.T, node string) string {
 // Details are left out until they tell something.
 func TestDetailsAppear(t *testing.T) {
 	t.Parallel()
-	own := setting.Report{Name: "vm7", Kind: "haproxy", Config: "/etc/haproxy.cfg"}
+	own := setting.Report{Header: reports.Header{Name: "vm7", Kind: "haproxy", Config: "/etc/haproxy.cfg"}}
 	own.Groups = []setting.Group{{Services: []string{"web"}, States: setting.States{
 		setting.Sticky:   {Value: setting.None, Source: setting.FromBalancer, Ignored: setting.Cookie},
 		setting.Balance:  {Value: setting.SourceIP, Source: setting.FromYAML},
@@ -94,7 +98,10 @@ func TestDetailsAppear(t *testing.T) {
 		{"/services/web/a", "10.0.0.8:80", "(expires in 5s without a heartbeat)"},
 		{route.Name("a.test").Key(), "web=90 x=10", "|Share|"},
 		{"/_lbsync/mail/vm7", secondFile, "load balancers: vm6, vm7 haproxy.cfg"},
-		{own.Key("/_lbsync"), own.Text(), "Settings: response-timeout 2m; sticky cookie, but none on vm7; balance source on vm7\n"},
+		{
+			reports.Settings.Key("/_lbsync", own.Header), own.Text(),
+			"Settings: response-timeout 2m; sticky cookie, but none on vm7; balance source on vm7\n",
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p, store := quickStart(t)

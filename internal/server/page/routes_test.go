@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/server/node"
 	"rollcall/internal/server/node/nodetest"
@@ -19,7 +20,10 @@ import (
 // routeReport is that of a load balancer with the services mail and x.
 func routeReport(name string, unhealthy ...string) route.Report {
 	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}, {Domains: []string{"*.example.com"}, Services: []string{"*"}, FromHosts: true}}
-	return route.Report{Name: name, Config: "/etc/haproxy.cfg", Limits: limits, Services: []string{"mail", "x"}, Unhealthy: unhealthy}
+	return route.Report{
+		Header: reports.Header{Name: name, Config: "/etc/haproxy.cfg"}, Limits: limits, Services: []string{"mail", "x"},
+		Unhealthy: unhealthy,
+	}
 }
 
 // showRoutes adds routes to [showFleet].
@@ -27,7 +31,7 @@ func showRoutes(t *testing.T, c *client.Client) {
 	t.Helper()
 	for _, name := range []string{"lb1", "lb2", "lb3"} {
 		r := routeReport(name)
-		nodetest.Set(t, c, r.Key("/_lbsync"), r.Text())
+		nodetest.Set(t, c, reports.Routes.Key("/_lbsync", r.Header), r.Text())
 	}
 	nodetest.Set(t, c, route.Name("shop.example.com").Key(), "x=90 mail=10")
 	nodetest.Set(t, c, route.Name("mail.example.com").HostKey(), "mail")
@@ -49,7 +53,7 @@ func TestRoutesInBrowser(t *testing.T) {
 	const script = `<img src=x onerror=alert(1)>`
 	down := routeReport("lb2", "mail")
 	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
-	nodetest.Set(t, c, down.Key("/_lbsync"), down.Text())
+	nodetest.Set(t, c, reports.Routes.Key("/_lbsync", down.Header), down.Text())
 	nodetest.Set(t, c, dirs.Routes+"/"+script, "x")
 	b.sees("Requests to mail.example.com fail on lb2", "Service's errors mail.example.com (from a host) outage",
 		"/_routes/"+script+" degraded (invalid name", script+`\n\ndata: x degraded (kept although`)
@@ -77,7 +81,7 @@ func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocatio
 		set(t, store, "/_routes/typo.test", "y", 0)
 		r := routeReport("lb1")
 		show := func(query string) string {
-			set(t, store, r.Key("/_lbsync"), r.Text(), 0)
+			set(t, store, reports.Routes.Key("/_lbsync", r.Header), r.Text(), 0)
 			time.Sleep(time.Second) // The previous look is too old.
 			return get(t, p, "/ui?q="+query).Body.String()
 		}
@@ -114,7 +118,7 @@ func TestSecretRoutes(t *testing.T) {
 			r := routeReport("lb1", "x")
 			r.Problems = []route.State{{Name: "lost.test", Target: route.To("mail"), Fault: route.Fault{Reason: route.NotInRegistry}}}
 			for key, value := range map[string]string{
-				r.Key("/_lbsync"): r.Text(), "/_routes/a.test": "x", "/_routes/from_hosts/host.test": "mail",
+				reports.Routes.Key("/_lbsync", r.Header): r.Text(), "/_routes/a.test": "x", "/_routes/from_hosts/host.test": "mail",
 				"/creds/db": "10.0.9.9:80", "/_lbsync/creds/lb1": report(t, "lb1", "/creds"),
 			} {
 				set(t, store, key, value, 0)

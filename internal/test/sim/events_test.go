@@ -10,7 +10,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/setting"
-	"rollcall/internal/ops/routes"
+	"rollcall/internal/ops"
 	"rollcall/registry/backup"
 )
 
@@ -103,7 +103,7 @@ func (s *site) begin(c command, first *registryNode) (finish func()) {
 	}()
 	return func() {
 		err := <-done
-		_, isRefused := errors.AsType[*routes.RefusedError](err) // There is no route to remove.
+		_, isRefused := errors.AsType[*ops.RefusedError](err) // There is no route to remove.
 		if err != nil && !isRefused && mustSucceed {
 			s.failf("the wait has failed although two nodes work")
 		}

@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/setting"
+	"rollcall/internal/ops"
 	"rollcall/internal/ops/certs"
 	"rollcall/internal/ops/drains"
 	"rollcall/internal/ops/routes"
@@ -60,7 +61,10 @@ func removePreview() command {
 }
 
 func router(from snapshot.Source, wait time.Duration) routes.Operator {
-	return routes.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(routes.Change) error { return nil }}
+	return routes.Operator{
+		Session: ops.Session{Source: from, Wait: wait, Progress: io.Discard},
+		Done:    func(routes.Change) error { return nil },
+	}
 }
 
 func drainHost(h *host, reason string) command {
@@ -110,7 +114,10 @@ func unsetBalance() command {
 }
 
 func tuner(from snapshot.Source, wait time.Duration) serviceops.Operator {
-	return serviceops.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(serviceops.Change) error { return nil }}
+	return serviceops.Operator{
+		Session: ops.Session{Source: from, Wait: wait, Progress: io.Discard},
+		Done:    func(serviceops.Change) error { return nil },
+	}
 }
 
 // uploadCertificate makes a new one.
@@ -122,7 +129,7 @@ func uploadCertificate() command {
 	return command{
 		"certificate " + shop, pair.Cert.SerialNumber.String(), "https set CHAIN KEY",
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
-			o := certs.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(certs.Change) error { return nil }}
+			o := certs.Operator{Session: ops.Session{Source: from, Wait: wait, Progress: io.Discard}, Done: func(certs.Change) error { return nil }}
 			return o.Set(ctx, upload, roots, false)
 		},
 	}

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/notify"
 	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/internal/publish"
 )
 
@@ -31,20 +32,16 @@ type BalancerOptions struct {
 
 // A Balancer gives the plan to one load balancer, and reports what that serves. Its exported methods also work if it is nil.
 type Balancer struct {
-	o       BalancerOptions
-	manager *Manager
-	outlet  *lockedOutlet
-	reloads *reloads
-	changed chan struct{} // one slot
+	o         BalancerOptions
+	manager   *Manager
+	outlet    *lockedOutlet
+	reloads   *reloads
+	changed   chan struct{} // one slot
+	publisher *publish.Publisher
 
 	isConfigured atomic.Bool
 	synced       atomic.Pointer[Goal]        // of the latest successful Sync
 	seen         atomic.Pointer[observation] // nil until there is something to report
-	seenChanged  chan struct{}               // one slot
-
-	// Only the goroutine that reports uses these.
-	lease  publish.Lease
-	member string
 
 	// Only its own goroutine uses these.
 	planned      Goal
@@ -58,7 +55,7 @@ type Balancer struct {
 func (m *Manager) Add(o BalancerOptions) *Balancer {
 	b := &Balancer{
 		o: o, manager: m, outlet: &lockedOutlet{outlet: o.Outlet}, reloads: &reloads{delays: m.o.Delays}, verifier: newVerifier(),
-		changed: make(chan struct{}, 1), seenChanged: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), publisher: publish.New(reports.HTTPS, o.Report.Header),
 	}
 	m.balancers = append(m.balancers, b)
 	return b
@@ -67,9 +64,11 @@ func (m *Manager) Add(o BalancerOptions) *Balancer {
 func (b *Balancer) inherit(previous *Balancer) {
 	b.isConfigured.Store(previous.isConfigured.Load())
 	b.synced.Store(previous.synced.Load())
-	b.seen.Store(previous.seen.Load())
-	b.lease = previous.lease
-	b.member = previous.member
+	b.publisher.Inherit(previous.publisher)
+	if seen := previous.seen.Load(); seen != nil {
+		b.seen.Store(seen)
+		b.publisher.Set(seen.encode)
+	}
 	b.outcome = previous.outcome
 	b.verifier = previous.verifier
 }

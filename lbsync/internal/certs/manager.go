@@ -86,7 +86,7 @@ func (m *Manager) Run(ctx context.Context, to *publish.Reporter) error {
 	defer cancel()
 	for _, b := range m.balancers {
 		group.Go(func() { b.run(ctx) })
-		group.Go(func() { b.keepReport(ctx, to) })
+		group.Go(func() { b.publisher.Run(ctx, to) })
 	}
 	for ctx.Err() == nil {
 		began := time.Now()

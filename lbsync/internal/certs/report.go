@@ -10,15 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/base/notify"
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/https"
-	"rollcall/lbsync/internal/publish"
+	"rollcall/internal/model/reports"
 )
 
 const (
-	// reportInterval is how often a report is compared with what was sent. Its member ID arrives without a signal.
-	reportInterval = 500 * time.Millisecond
 	// reloadDelay is how long a certificate may wait for its reload without a fault. The check before it loads all certificates.
 	reloadDelay = time.Minute
 	// faultsBudget is the size of all faults in a report, which has to fit into one request.
@@ -116,7 +113,7 @@ func (b *Balancer) publish(seen *observation) {
 		return
 	}
 	b.seen.Store(seen)
-	notify.Wake(b.seenChanged)
+	b.publisher.Set(seen.encode)
 	b.logNews(previous.report, seen.report)
 	b.Wake() // The redirects depend on what is served.
 }
@@ -141,27 +138,11 @@ func (b *Balancer) logNews(previous, r https.Report) {
 	}
 }
 
-// keepReport keeps the report in the registry until ctx ends. It does nothing if to is nil.
-func (b *Balancer) keepReport(ctx context.Context, to *publish.Reporter) {
-	if to == nil {
-		return
-	}
-	var encoded *observation
-	var key, value string
-	current := func() (string, string) {
-		seen := b.seen.Load()
-		member := cmp.Or(to.MemberID(b.o.Report.Config), b.member)
-		if seen != nil && (seen != encoded || member != b.member) {
-			r := withShortFaults(seen.report)
-			r.Member = member
-			b.member = member
-			encoded = seen
-			key = r.Key(to.Root)
-			value = r.Text()
-		}
-		return key, value
-	}
-	b.lease.Keep(ctx, to, publish.Source{Current: current, Changed: b.seenChanged, Interval: reportInterval})
+// encode returns the text of the report for the registry.
+func (o *observation) encode(h reports.Header) string {
+	r := withShortFaults(o.report)
+	r.Header = h
+	return r.Text()
 }
 
 // withShortFaults gives each fault an equal share of the budget.

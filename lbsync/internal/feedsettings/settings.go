@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/notify"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -42,7 +43,7 @@ type polls struct {
 func New(name string, registry *follow.Settings, cfg *config.Config, isAlone bool) *Settings {
 	s := &Settings{
 		registry: registry, isAlone: isAlone, changed: make(chan struct{}, 1), polls: &polls{},
-		reporter: settings.NewReporter(setting.Report{Name: name, Kind: setting.KindFeed}),
+		reporter: settings.NewReporter(reports.Header{Name: name, Kind: reports.KindFeed}),
 	}
 	s.cfg.Store(cfg)
 	registry.Watch(s.changed)

@@ -159,7 +159,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, enrolled map[str
 		m = r.newMember(config, reports.NewID())
 	}
 	r.members[config] = m
-	r.ids.Store(config, m.ID)
+	r.ids.set(config, m.ID)
 	known, isEnrolled := enrolled[m.Label()]
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
@@ -169,11 +169,7 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, enrolled map[str
 }
 
 // MemberID returns the id of the balancer with a file; empty until it has one. It may be called from any goroutine.
-func (r *Reporter) MemberID(config string) string {
-	stored, _ := r.ids.Load(config)
-	id, _ := stored.(string)
-	return id
-}
+func (r *Reporter) MemberID(config string) string { return r.ids.get(config) }
 
 // resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name ends.
 func (r *Reporter) resume(ctx context.Context, config string, enrolled map[string]reports.Member) *reports.Member {

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,11 +53,11 @@ type Reporter struct {
 
 	members      map[string]*reports.Member // by file
 	stored       map[string]string          // the texts that the registry is known to have of them, by file
-	ids          sync.Map                   // of the members, by file, for other goroutines
-	previous     *Reporter                  // until the balancers that only it had have left
-	latest       map[string]*sentReport     // by key
-	keys         map[[5]string]string       // by name, file, service, prefix and the id of a clone
-	enrolErr     error                      // of the latest attempt
+	ids          memberIDs
+	previous     *Reporter              // until the balancers that only it had have left
+	latest       map[string]*sentReport // by key
+	keys         map[[5]string]string   // by name, file, service, prefix and the id of a clone
+	enrolErr     error                  // of the latest attempt
 	failure      atomic.Pointer[string]
 	fault        atomic.Pointer[string] // of the settings
 	failingSince time.Time              // zero: the latest reports were published

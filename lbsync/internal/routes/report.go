@@ -2,7 +2,6 @@ package routes
 
 import (
 	"cmp"
-	"context"
 	"log/slog"
 	"maps"
 	"slices"
@@ -25,17 +24,14 @@ const (
 	startTimeout = 30 * time.Second
 )
 
-// ErrSucceeded is the cause with which to end the context of [Router.Run] if another router continues.
-var ErrSucceeded = publish.ErrSucceeded
-
 // A reporter reports and logs the rounds of a router.
 type reporter struct {
 	log        *slog.Logger
 	tookEffect chan<- struct{}
 	isLoaded   func() bool
 	first      *firstRoutes
-	began      time.Time     // when lbsync started
-	changed    chan struct{} // one slot: the report has changed
+	began      time.Time // when lbsync started
+	publisher  *publish.Publisher
 	// inEffect is the latest plan that the load balancer was seen to run, with the readiness that it was made from. Anybody may read it.
 	inEffect atomic.Pointer[routePlan]
 
@@ -43,7 +39,6 @@ type reporter struct {
 	logged       *routePlan      // the latest one that the balancer has run
 	findings     route.Findings  // about that one
 	direct       map[string]bool // of the latest outcome that was done
-	lease        publish.Lease
 
 	mu     sync.Mutex // guards report
 	report route.Report
@@ -51,13 +46,14 @@ type reporter struct {
 
 func (r *reporter) succeed(previous *reporter) {
 	report := previous.snapshot()
-	r.report.Member, r.report.Problems, r.report.Error = report.Member, report.Problems, report.Error // They are not logged again.
+	r.report.Problems = report.Problems // Neither they nor the error are logged again.
+	r.report.Error = report.Error
 	r.failingSince = previous.failingSince
 	r.began = previous.began
 	r.logged = previous.logged
 	r.findings = previous.findings
 	r.direct = previous.direct
-	r.lease = previous.lease
+	r.publisher.Inherit(previous.publisher)
 }
 
 // publish makes the report for a round.
@@ -98,10 +94,9 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	r.logProblems(previous, next)
 	if next.Text() != previous.Text() {
 		r.mu.Lock()
-		next.Member = r.report.Member
 		r.report = next
 		r.mu.Unlock()
-		notify.Wake(r.changed)
+		r.publisher.Set(next.Encode)
 	}
 }
 
@@ -204,24 +199,4 @@ func (r *reporter) snapshot() route.Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.report
-}
-
-// setMember records the id of the balancer, once it has one.
-func (r *reporter) setMember(id string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.report.Member = cmp.Or(id, r.report.Member)
-}
-
-// run keeps the report in the registry until ctx ends.
-func (r *reporter) run(ctx context.Context, to *publish.Reporter, interval time.Duration) {
-	current := func() (key, text string) {
-		r.setMember(to.MemberID(r.snapshot().Config))
-		report := r.snapshot()
-		if report.Services == nil {
-			return "", ""
-		}
-		return report.Key(to.Root), report.Text()
-	}
-	r.lease.Keep(ctx, to, publish.Source{Current: current, Changed: r.changed, Interval: interval})
 }

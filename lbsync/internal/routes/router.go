@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/notify"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/guard"
@@ -76,7 +77,7 @@ type Router struct {
 func newRouter(o Options, to outlet) *Router {
 	r := &Router{
 		o: o, outlet: to, changed: make(chan struct{}, 1), checks: &hostChecks{hasOwn: o.Failing != nil, probes: map[string]probe{}},
-		reporter: reporter{log: o.Log, tookEffect: o.TookEffect, report: o.Report, changed: make(chan struct{}, 1)},
+		reporter: reporter{log: o.Log, tookEffect: o.TookEffect, report: o.Report, publisher: publish.New(reports.Routes, o.Report.Header)},
 	}
 	r.reporter.isLoaded = o.IsLoaded
 	r.reporter.first = &r.first
@@ -234,9 +235,7 @@ func (r *Router) SetNew(isNew bool) {
 func (r *Router) Run(ctx context.Context, to *publish.Reporter) {
 	var group sync.WaitGroup
 	defer group.Wait()
-	if to != nil {
-		group.Go(func() { r.reporter.run(ctx, to, r.o.Delays.RestartCheck) })
-	}
+	group.Go(func() { r.reporter.publisher.Run(ctx, to) })
 	tick := time.NewTicker(r.o.Delays.RestartCheck)
 	defer tick.Stop()
 	for ctx.Err() == nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
@@ -107,7 +108,7 @@ func (s *site) newOptions() routes.Options {
 	s.must(err)
 	expected := func() ([]string, bool) { return slices.Clone(s.directories), s.isUnlisted }
 	o := routes.Options{Routes: s.follower.Routes, Expected: expected, Delays: timing.Delays{}.WithDefaults()}
-	o.Report = route.Report{Name: "lb1", Limits: limits}
+	o.Report = route.Report{Header: reports.Header{Name: "lb1"}, Limits: limits}
 	s.tookEffect = make(chan struct{}, 1)
 	o.TookEffect = s.tookEffect
 	o.IsLoaded = func() bool { return !s.isLoading }
@@ -166,7 +167,7 @@ func stop(s *site) { s.stop(nil) }
 
 // reconfigure is a reload of lbsync.
 func reconfigure(s *site) {
-	s.stop(routes.ErrSucceeded)
+	s.stop(publish.ErrSucceeded)
 	previousFollower := s.follower
 	previousRouter := s.router
 	s.newRouter()
@@ -271,7 +272,7 @@ func wantInFile(to string) step {
 
 // report returns the one in the registry, or the zero value.
 func (s *site) report() route.Report {
-	r, _ := route.ParseReport(s.registry.Reports()[route.Report{Name: "lb1"}.Key("")])
+	r, _ := route.ParseReport(s.registry.Reports()[reports.Routes.Key("", reports.Header{Name: "lb1"})])
 	return r
 }
 

@@ -1,21 +1,16 @@
 package settings
 
 import (
-	"cmp"
 	"context"
 	"sync"
-	"time"
 
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync/internal/publish"
 )
 
-const (
-	// maxReportLen keeps a report, which a form makes up to twice as long, within a node's default limit of 1 MiB.
-	maxReportLen = 400 << 10
-	// reportInterval is how often a report is compared with what was sent. Its member ID arrives without a signal.
-	reportInterval = 500 * time.Millisecond
-)
+// maxReportLen keeps a report, which a form makes up to twice as long, within a node's default limit of 1 MiB.
+const maxReportLen = 400 << 10
 
 // An Observation says that a load balancer has a plan.
 type Observation struct {
@@ -28,26 +23,26 @@ type Observation struct {
 
 // A Reporter tells the registry which settings one load balancer runs. It is safe for concurrent use.
 type Reporter struct {
-	changed chan struct{} // one slot
-	lease   publish.Lease
+	publisher *publish.Publisher
 
 	mu       sync.Mutex // guards what follows
-	head     setting.Report
 	observed Observation
-	text     string // empty after a change
+	failure  string
 }
 
-// NewReporter takes the name, kind and file of the load balancer.
-func NewReporter(head setting.Report) *Reporter {
-	return &Reporter{head: head, changed: make(chan struct{}, 1)}
+// NewReporter returns one that reports no services yet.
+func NewReporter(header reports.Header) *Reporter {
+	r := &Reporter{publisher: publish.New(reports.Settings, header)}
+	r.publishLocked()
+	return r
 }
 
 // Inherit continues the report of the previous configuration. Neither reporter may be running.
 func (r *Reporter) Inherit(previous *Reporter) {
-	r.lease = previous.lease
+	r.publisher.Inherit(previous.publisher)
 	r.observed = previous.observed
-	r.head.Member = previous.head.Member
-	r.head.Error = previous.head.Error
+	r.failure = previous.failure
+	r.publishLocked()
 }
 
 // Observe records what the load balancer has.
@@ -56,7 +51,7 @@ func (r *Reporter) Observe(o Observation) {
 	defer r.mu.Unlock()
 	if o != r.observed {
 		r.observed = o
-		r.signalLocked()
+		r.publishLocked()
 	}
 }
 
@@ -64,37 +59,22 @@ func (r *Reporter) Observe(o Observation) {
 func (r *Reporter) SetError(reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if reason != r.head.Error {
-		r.head.Error = reason
-		r.signalLocked()
+	if reason != r.failure {
+		r.failure = reason
+		r.publishLocked()
 	}
 }
 
-func (r *Reporter) signalLocked() {
-	r.text = ""
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+func (r *Reporter) publishLocked() {
+	observed := r.observed
+	failure := r.failure
+	r.publisher.Set(func(h reports.Header) string {
+		return fit(observed.report(setting.Report{Header: h, Error: failure}))
+	})
 }
 
 // Run keeps the report in the registry until ctx ends. It does nothing if to is nil.
-func (r *Reporter) Run(ctx context.Context, to *publish.Reporter) {
-	if to == nil {
-		return
-	}
-	current := func() (key, text string) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		member := cmp.Or(to.MemberID(r.head.Config), r.head.Member)
-		if r.text == "" || member != r.head.Member {
-			r.head.Member = member
-			r.text = fit(r.observed.report(r.head))
-		}
-		return r.head.Key(to.Root), r.text
-	}
-	r.lease.Keep(ctx, to, publish.Source{Current: current, Changed: r.changed, Interval: reportInterval})
-}
+func (r *Reporter) Run(ctx context.Context, to *publish.Reporter) { r.publisher.Run(ctx, to) }
 
 func (o Observation) report(r setting.Report) setting.Report {
 	if o.Plan == nil {
