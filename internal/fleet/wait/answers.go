@@ -19,33 +19,82 @@ type Identity struct {
 	Prefix string
 }
 
+// IdentityOf returns that of the load balancer whose report has a header.
+func IdentityOf(h reports.Header) Identity {
+	who := Identity{Name: h.Balancer()}
+	if h.Member != "" {
+		who.Label = reports.Member{Name: h.Name, ID: h.Member}.Label()
+	}
+	return who
+}
+
+// An Outcome says what an answer means for a wait.
+type Outcome int
+
+// The outcomes. A wait succeeds when each answer is met or unrelated.
+const (
+	// Pending is for a load balancer that is about to answer.
+	Pending Outcome = iota
+	// Met is for one that has the change.
+	Met
+	// Unrelated is for one that the change does not concern.
+	Unrelated
+	// Stalled is for one that lacks the change until something else happens, such as a host passing its check.
+	Stalled
+	// Refused is for one that lacks the change until an operator acts.
+	Refused
+	// Unknown is for one that does not tell now.
+	Unknown
+	// Unverifiable is for one that can never tell.
+	Unverifiable
+)
+
 // An Answer says whether one load balancer meets a condition.
 type Answer struct {
 	Identity
-	IsMet bool
-	// IsUnknown is true if it does not tell.
-	IsUnknown bool
-	// Text says why.
-	Text string
+	Outcome Outcome
+	// Text says why. Causes has its parts, if it has several.
+	Text   string
+	Causes []string
+	// About is the part of a change that it concerns, such as one certificate; empty for all of it.
+	About string
 }
 
-func (a Answer) String() string { return a.Name + ": " + a.Text }
+// IsMet reports whether the wait needs nothing more from the load balancer.
+func (a Answer) IsMet() bool { return a.Outcome == Met || a.Outcome == Unrelated }
+
+// IsUnknown reports whether the load balancer may have the change without telling.
+func (a Answer) IsUnknown() bool { return a.Outcome == Unknown || a.Outcome == Unverifiable }
+
+func (a Answer) String() string {
+	if a.Name == "" {
+		return a.Text
+	}
+	return a.Name + ": " + a.Text
+}
+
+// Unanswered is the answer of a load balancer whose report does not name the question yet.
+var Unanswered = Answer{Outcome: Pending, Text: hoststate.Verdict{Reason: hoststate.Unanswered}.String()}
 
 // Silent returns the answer of a member that does not report.
 func Silent(m reports.Member) Answer {
-	who := Identity{Name: reports.Report{Name: m.Name, Config: m.Config}.Balancer(), Label: m.Label()}
-	return Answer{Identity: who, IsUnknown: true, Text: hoststate.Verdict{Reason: hoststate.Silent, Detail: m.Label()}.String()}
+	silence := hoststate.Verdict{Reason: hoststate.Silent, Detail: m.Label()}
+	return Answer{Identity: IdentityOf(reports.HeaderOf(m)), Outcome: Unknown, Text: silence.String()}
 }
 
-// Unmet returns the answers that keep a wait from ending, and whether all of those are unknown.
-func Unmet(answers []Answer) (reasons []string, areUnknown bool) {
-	areUnknown = true
+// unmet returns the answers that keep a wait from succeeding, and whether all of those are unknown.
+func unmet(answers []Answer) (open []Answer, areUnknown bool) {
+	open = slices.DeleteFunc(slices.Clone(answers), Answer.IsMet)
+	return open, !slices.ContainsFunc(open, func(a Answer) bool { return !a.IsUnknown() })
+}
+
+// Join returns some answers as one line.
+func Join(answers []Answer) string {
+	var texts []string
 	for _, a := range answers {
-		if !a.IsMet {
-			reasons, areUnknown = append(reasons, a.String()), areUnknown && a.IsUnknown
-		}
+		texts = append(texts, a.String())
 	}
-	return reasons, areUnknown
+	return strings.Join(texts, "; ")
 }
 
 // A Census has the load balancers that a wait needs an answer from, even if they vanish. The registry may lose a member in a restart, and
@@ -64,9 +113,10 @@ func (c Census) Update(ctx context.Context, src snapshot.Source, present map[Ide
 			delete(c, one)
 		case one.Label != "":
 			silence := hoststate.Verdict{Reason: hoststate.Silent, Detail: one.Label}
-			vanished = append(vanished, Answer{one, false, true, "it vanished from the registry during the wait, and " + silence.String()})
+			text := "it vanished from the registry during the wait, and " + silence.String()
+			vanished = append(vanished, Answer{Identity: one, Outcome: Unknown, Text: text})
 		default:
-			vanished = append(vanished, Answer{one, false, true, "its lbsync stopped reporting during the wait"})
+			vanished = append(vanished, Answer{Identity: one, Outcome: Unknown, Text: "its lbsync stopped reporting during the wait"})
 		}
 	}
 	for one, isNeeded := range present {

@@ -168,15 +168,15 @@ func (w *Host) check(ctx context.Context) (index uint64, isMet bool, err error) 
 	if err != nil {
 		return 0, false, err
 	}
-	unmet, areUnknown := Unmet(w.judge(ctx, s))
+	open, areUnknown := unmet(w.judge(ctx, s))
 	w.recheckAt = cmp.Or(w.recheckAt, w.checks.Due())
 	missing, hint := w.condition.missing(s), w.condition.hint(s)
 	if missing == "" {
 		hint = cmp.Or(hint, unchecked)
 	}
 	w.unknown = areUnknown && missing == "" && hint == ""
-	w.reasons = strings.Join(slices.DeleteFunc(append([]string{missing, hint}, unmet...), func(reason string) bool { return reason == "" }), "; ")
-	return s.Index, missing == "" && unchecked == "" && unmet == nil, nil
+	w.reasons = strings.Join(slices.DeleteFunc([]string{missing, hint, Join(open)}, func(reason string) bool { return reason == "" }), "; ")
+	return s.Index, missing == "" && unchecked == "" && len(open) == 0, nil
 }
 
 // lacksCheck says why the host's own health check does not meet the goal yet; empty if it does.
@@ -193,7 +193,7 @@ func (w *Host) lacksCheck(ctx context.Context, s observation) (reason string, er
 
 // note prints an answer that is met or unknown now, and was not before.
 func (w *Host) note(id string, a Answer) {
-	if before := w.answers[id]; a.IsMet && !before.IsMet || a.IsUnknown && !before.IsUnknown {
+	if before := w.answers[id]; a.IsMet() && !before.IsMet() || a.IsUnknown() && !before.IsUnknown() {
 		fmt.Fprintln(w.progress, text.Printable(a.String()))
 	}
 	w.answers[id] = a
@@ -233,7 +233,7 @@ func (w *Host) askHolders(s observation) (answers []Answer) {
 			w.holders[e.Label()] = true
 		}
 		if w.holders[e.Label()] {
-			answers = append(answers, Answer{Identity: Identity{Name: e.Balancer(), Label: e.Label()}, IsMet: v.SafeToStop(), Text: v.String()})
+			answers = append(answers, answerOf(Identity{Name: e.Balancer(), Label: e.Label()}, v, v.SafeToStop()))
 		}
 	}
 	return answers

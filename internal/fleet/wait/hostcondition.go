@@ -49,11 +49,22 @@ func (c condition) host(s observation, b *hoststate.Balancer) hoststate.Host {
 // check returns the answer of one balancer, and the reason for it.
 func (c condition) check(s observation, b *hoststate.Balancer) (Answer, hoststate.Reason) {
 	v, isMet := b.Meets(c.host(s, b), c.goal)
-	a := Answer{Identity{b.Balancer(), b.Label, b.Prefix}, isMet, v.State() == hoststate.Unknown, v.String()}
+	a := answerOf(Identity{b.Balancer(), b.Label, b.Prefix}, v, isMet)
 	if c.goal.IsDeparture() && v.Reason == hoststate.Serves {
 		a.Text = "still " + a.Text
 	}
 	return a, v.Reason
+}
+
+func answerOf(who Identity, v hoststate.Verdict, isMet bool) Answer {
+	a := Answer{Identity: who, Outcome: Pending, Text: v.String()}
+	switch {
+	case isMet:
+		a.Outcome = Met
+	case v.State() == hoststate.Unknown:
+		a.Outcome = Unknown
+	}
+	return a
 }
 
 // idOf distinguishes the balancers of an observation.

@@ -72,7 +72,7 @@ func (w *Host) needsQuestion(s observation) bool {
 	}
 	markWillDo := s.Mark.ID != "" && (w.valueIsUnique || slices.Contains(w.ownMarks, s.Mark.ID)) // A unique value has its own proof.
 	return slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool {
-		hasID := markWillDo || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet)
+		hasID := markWillDo || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet())
 		return b.Member != "" && (!w.condition.goal.IsDeparture() || !hasID || w.mayBeOlder(s, &b))
 	})
 }
@@ -94,16 +94,18 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 		b := &s.Balancers[i]
 		a, reason := w.condition.check(s, b)
 		switch {
-		case !a.IsMet:
+		case !a.IsMet():
 		case gone && w.mayBeOlder(s, b) && time.Since(w.began) < reportLag:
-			a.IsMet, a.Text = false, "its report may predate the host's registration"
+			a.Outcome = Pending
+			a.Text = "its report may predate the host's registration"
 			w.recheckAt = w.began.Add(reportLag)
 		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports, or without some members.
-			a.IsMet, a.Text = false, "its report may predate the registry outage"
+			a.Outcome = Pending
+			a.Text = "its report may predate the registry outage"
 			w.recheckAt = w.back.Add(reportLag)
 		}
 		w.listed[idOf(b)] = w.listed[idOf(b)] || b.Lists(hoststate.Host{Key: w.condition.name(b)})
-		present[a.Identity] = present[a.Identity] || !a.IsMet && !b.Ended && (b.Label != "" || b.Reports() && gone)
+		present[a.Identity] = present[a.Identity] || !a.IsMet() && !b.Ended && (b.Label != "" || b.Reports() && gone)
 		if answers = append(answers, a); reason != hoststate.Unanswered { // That passes in a moment.
 			w.note(idOf(b), a)
 		}
@@ -111,7 +113,7 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 	for _, a := range s.holders {
 		// Its report on a prefix that it has left may expire. This answer replaces that one.
 		maps.DeleteFunc(w.census, func(one Identity, _ bool) bool { return one.Label == a.Label })
-		present[a.Identity] = !a.IsMet
+		present[a.Identity] = !a.IsMet()
 		answers = append(answers, a)
 	}
 	for _, a := range w.census.Update(ctx, w.src, present) {

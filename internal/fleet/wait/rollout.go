@@ -8,7 +8,6 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
-	"rollcall/registry/client"
 )
 
 const (
@@ -26,9 +25,9 @@ const (
 type Rollout struct {
 	*Watcher
 	Deadline time.Time
-	Census   Census
 
-	client   *client.Client
+	source   snapshot.Source
+	census   Census
 	progress io.Writer
 	printed  map[string]bool
 }
@@ -40,8 +39,8 @@ func NewRollout(ctx context.Context, src snapshot.Source, limit time.Duration, p
 		after, _ = src.Index(ctx, keys[0]) // The first read fails in the same way.
 	}
 	return &Rollout{
-		Watcher: Watch(ctx, src.Client, changePeriod, after, keys...), Deadline: time.Now().Add(limit), Census: Census{},
-		client: src.Client, progress: progress, printed: map[string]bool{},
+		Watcher: Watch(ctx, src.Client, changePeriod, after, keys...), Deadline: time.Now().Add(limit),
+		source: src, census: Census{}, progress: progress, printed: map[string]bool{},
 	}
 }
 
@@ -83,7 +82,7 @@ func (r *Rollout) Await(ctx context.Context, assess Assessment) (Standing, error
 
 // AwaitAnswers is [Rollout.Await] while the registry has the key of a question.
 func (r *Rollout) AwaitAnswers(ctx context.Context, question string, assess Assessment) (Standing, error) {
-	questions := Questions{Client: r.client}
+	questions := Questions{Client: r.source.Client}
 	defer questions.Withdraw(ctx, withdrawTimeout)
 	return r.Await(ctx, func(ctx context.Context) (Standing, error) {
 		if err := questions.Ask(ctx, question); err != nil {

@@ -21,26 +21,14 @@ type goal struct {
 	isRemoval bool
 }
 
-// An outcome says what a finding means for a wait.
-type outcome int
-
-const (
-	met     outcome = iota
-	warning         // It is met, with a caveat.
-	unknown
-	pending
-	hopeless
-)
-
 // A finding is one fact about a goal.
 type finding struct {
-	outcome outcome
+	outcome wait.Outcome
 	text    string
 }
 
-func has(findings []finding, o outcome) bool {
-	return slices.ContainsFunc(findings, func(f finding) bool { return f.outcome == o })
-}
+// warning is for a load balancer whose visitors the change does not reach as asked, for a reason that is no fault. The wait passes it over.
+const warning = wait.Unrelated
 
 func (v view) judge(g goal) []finding {
 	s := v.visited(g.name)
@@ -48,7 +36,7 @@ func (v view) judge(g goal) []finding {
 	case g.isRemoval && !v.isValid(s.Wanted.Certificate):
 		return v.judgeRemoval(g.name)
 	case g.upload != "" && g.upload != idOf(s.Wanted.Certificate):
-		return []finding{{hopeless, "somebody else has replaced or removed the upload, or a node failed before replicating it"}}
+		return []finding{{wait.Refused, "somebody else has replaced or removed the upload, or a node failed before replicating it"}}
 	case s.State == status.SiteForeign && g.upload == "" && g.replaces == "":
 	case !v.isValid(s.Wanted.Certificate), g.needsIssued && (!v.hasIssued(g.name) || idOf(v.Issued[g.name].Certificate) == g.replaces):
 		return v.judgeOrder(v.site(g.name))
@@ -65,18 +53,18 @@ func (v view) judge(g goal) []finding {
 // judgeOrder is for a site that lacks its certificate. Only a refusal of the latest request is final: the nodes retry the rest.
 func (v view) judgeOrder(s status.Site) (findings []finding) {
 	if !s.Wanted.IsManaged {
-		return []finding{{hopeless, "no certificate is ordered: " + v.whyUnmanaged(s.Wanted)}}
+		return []finding{{wait.Refused, "no certificate is ordered: " + v.whyUnmanaged(s.Wanted)}}
 	}
 	order := v.Orders[s.Name]
 	latest, isRequested := v.Requests[s.Name]
 	isAnswer := !order.Ended.IsZero() && (!isRequested || order.Request == latest.ID)
-	first := finding{pending, "the CA has not issued the certificate yet"}
+	first := finding{wait.Pending, "the CA has not issued the certificate yet"}
 	if isAnswer && order.IsRefused && s.Error == order.Error {
-		first = finding{hopeless, "the order of its certificate has failed"}
+		first = finding{wait.Refused, "the order of its certificate has failed"}
 	}
 	findings = append(findings, first)
 	if order.Started.IsZero() {
-		findings = append(findings, finding{pending, "no node has begun an order; if that lasts, check the nodes' versions and logs"})
+		findings = append(findings, finding{wait.Pending, "no node has begun an order; if that lasts, check the nodes' versions and logs"})
 	}
 	for _, line := range orderFailure(s) {
 		findings = append(findings, finding{first.outcome, line})
@@ -94,7 +82,7 @@ func (v view) withoutBalancers() finding {
 	if len(v.Reports) > 0 || !v.IsOptedIn() {
 		return finding{warning, `no load balancer serves it by HTTPS; see "registry https ls"`}
 	}
-	return finding{pending, noReports}
+	return finding{wait.Pending, noReports}
 }
 
 func reasonOf(b status.SiteBalancer) string {
@@ -105,22 +93,22 @@ func reasonOf(b status.SiteBalancer) string {
 }
 
 func (v view) judgeBalancer(g goal, s status.Site, b status.SiteBalancer) finding {
-	f := finding{pending, reasonOf(b)}
+	f := finding{wait.Pending, reasonOf(b)}
 	switch {
 	case b.State == status.NotReported:
-		f = finding{unknown, v.silence(b.Balancer)}
+		f = finding{wait.Unknown, v.silence(b.Balancer)}
 	case b.State == status.Serves:
 		f = judgeServing(s, b)
 	case b.State == status.ServesByScript:
 		f = finding{warning, usesScript}
 	case b.State == status.TooOldToServe:
-		f = finding{hopeless, isOlder}
+		f = finding{wait.Refused, isOlder}
 	case b.State == status.ServesForeign && g.upload == "" && s.State != status.SiteExpired:
 		f = finding{warning, b.Reason + ", and visitors get that one"}
 	case b.State == status.ServesForeign:
-		f = finding{hopeless, b.Reason + "; remove that one"}
+		f = finding{wait.Refused, b.Reason + "; remove that one"}
 	case b.State == status.FailsToServe && len(b.Lines) > 0:
-		f.outcome = hopeless
+		f.outcome = wait.Refused
 	}
 	f.text = b.Balancer + ": " + f.text
 	return f
@@ -143,21 +131,21 @@ func judgeServing(s status.Site, b status.SiteBalancer) finding {
 	}
 	switch {
 	case b.IsStopped:
-		return finding{met, "is stopped; it serves HTTPS when it starts"}
+		return finding{wait.Met, "is stopped; it serves HTTPS when it starts"}
 	case b.Served.IsUntrusted:
 		return finding{warning, "serves HTTPS, but " + isUntrusted}
 	case b.Served.Redirects && wantsRedirect:
-		return finding{met, "serves HTTPS, and redirects plain HTTP"}
+		return finding{wait.Met, "serves HTTPS, and redirects plain HTTP"}
 	case b.Served.Redirects:
-		return finding{pending, "still redirects plain HTTP"}
+		return finding{wait.Pending, "still redirects plain HTTP"}
 	case !wantsRedirect:
-		return finding{met, "serves HTTPS"}
+		return finding{wait.Met, "serves HTTPS"}
 	case len(b.Lines) > 0:
 		return finding{warning, "serves HTTPS, but does not redirect plain HTTP" + seeLines}
 	case !s.Wanted.Redirects && slices.ContainsFunc(s.Balancers, holdsBack):
-		return finding{met, "serves HTTPS; the redirect awaits the other load balancers"}
+		return finding{wait.Met, "serves HTTPS; the redirect awaits the other load balancers"}
 	}
-	return finding{pending, "serves HTTPS, but does not redirect plain HTTP yet"}
+	return finding{wait.Pending, "serves HTTPS, but does not redirect plain HTTP yet"}
 }
 
 // judgeRemoval reads the reports themselves, because the name may be no site any more.
@@ -169,15 +157,15 @@ func (v view) judgeRemoval(name https.Name) (findings []finding) {
 		case served.IsForeign:
 			findings = append(findings, finding{warning, r.Balancer() + ": its own configuration has a certificate for the name"})
 		case served.ID == "" || served.ID == expired:
-			findings = append(findings, finding{met, r.Balancer() + ": has removed the certificate"})
+			findings = append(findings, finding{wait.Met, r.Balancer() + ": has removed the certificate"})
 		default:
 			reason := cmp.Or(served.Fault, r.Error, "still serves the certificate")
-			findings = append(findings, finding{pending, r.Balancer() + ": " + reason})
+			findings = append(findings, finding{wait.Pending, r.Balancer() + ": " + reason})
 		}
 	}
 	for _, b := range v.balancers() {
 		if b.isSilent {
-			findings = append(findings, finding{unknown, b.Name + ": " + b.Error})
+			findings = append(findings, finding{wait.Unknown, b.Name + ": " + b.Error})
 		} else if b.usesScript {
 			findings = append(findings, finding{warning, b.Name + ": " + b.Error})
 		}

@@ -3,7 +3,6 @@ package certs
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"rollcall/internal/fleet/wait"
@@ -15,20 +14,23 @@ import (
 func (o Operator) await(ctx context.Context, v view, goals []goal, limit time.Duration) error {
 	rollout := o.Follow(ctx, reports.HTTPS, limit)
 	defer rollout.Close()
-	rollout.Census.Update(ctx, o.Source, v.present())
+	rollout.Expect(ctx, v.present())
 	var achieved []string
-	standing, err := rollout.Await(ctx, func(ctx context.Context) (s wait.Standing, err error) {
+	standing, err := rollout.Await(ctx, func(ctx context.Context) (wait.Standing, error) {
 		next, err := read(ctx, o.Source, v.HTTPS)
 		if err != nil {
-			return s, err
+			return wait.Standing{}, err
 		}
 		v = next
+		var round wait.Round
 		if len(goals) == 0 {
-			s, achieved = v.assessBalancers()
+			round, achieved = v.roundOfBalancers()
 		} else {
-			s, achieved = v.assess(goals, rollout.Census.Update(ctx, o.Source, v.present()))
+			round, achieved = v.roundOf(goals)
 		}
-		return s, nil
+		round.Present = v.present()
+		round.IsQuiet = true
+		return rollout.Judge(ctx, round), nil
 	})
 	if err != nil {
 		return err
@@ -42,86 +44,81 @@ func (o Operator) await(ctx context.Context, v view, goals []goal, limit time.Du
 	return standing.Err("HTTPS", "ready everywhere", o.Wait)
 }
 
-// present returns the load balancers that the registry has, and whether the wait must miss them if they vanish.
+// present does not let the wait miss a load balancer that is exempt.
 func (v view) present() map[wait.Identity]bool {
-	all := map[wait.Identity]bool{}
-	for _, m := range v.routes.Members {
-		all[wait.Silent(m).Identity] = false
-	}
-	for _, m := range v.Silent {
-		all[wait.Silent(m).Identity] = true
-	}
+	all := wait.Present(v.Roll)
 	for _, r := range v.Reports {
-		who := wait.Identity{Name: r.Balancer()}
-		if r.Member != "" {
-			who.Label = reports.Member{Name: r.Name, ID: r.Member}.Label()
-		}
-		all[who] = !r.IsExempt
+		all[wait.IdentityOf(r.Header)] = !r.IsExempt
 	}
 	return all
 }
 
-// assess also returns a line for all that is achieved. After one name has failed, the wait continues for the others.
-func (v view) assess(goals []goal, vanished []wait.Answer) (s wait.Standing, achieved []string) {
-	var successes, warnings, failures remarks
-	var unmet []https.Name
-	var all []finding
+// roundOf also returns a line for all that is achieved. After one name has failed, the wait continues for those that are pending.
+func (v view) roundOf(goals []goal) (round wait.Round, achieved []string) {
+	var successes, warnings remarks
 	for _, g := range goals {
-		findings := v.judge(g)
-		for _, a := range vanished {
-			findings = append(findings, finding{unknown, a.String()})
-		}
-		all = append(all, findings...)
-		for _, f := range findings {
+		for _, f := range v.judge(g) {
+			round.Answers = append(round.Answers, wait.Answer{Outcome: f.outcome, Text: f.text, About: string(g.name)})
 			switch f.outcome {
-			case met:
+			case wait.Met:
 				successes.add(g.name, f.text)
 			case warning:
 				warnings.add(g.name, f.text)
 			default:
-				failures.add(g.name, f.text)
-				unmet = append(unmet, g.name)
 			}
 		}
 	}
 	achieved = successes.lines()
-	details := failures.lines()
 	if len(goals) == 1 {
 		achieved = successes.texts
-		details = failures.texts
 	}
 	for _, line := range warnings.lines() {
 		achieved = append(achieved, "Warning:  "+line)
 	}
-	if len(unmet) == 0 {
-		return s, achieved
-	}
-	return wait.Standing{
-		Reasons: "check " + list(slices.Compact(unmet)), Details: details,
-		IsUnknown: !has(all, pending) && !has(all, hopeless), IsHopeless: !has(all, pending) && has(all, hopeless),
-	}, achieved
+	round.Explain = func(unmet []wait.Answer) (string, []string) { return explain(goals, unmet) }
+	return round, achieved
 }
 
-func (v view) assessBalancers() (s wait.Standing, achieved []string) {
-	if len(v.balancers()) == 0 {
-		return wait.Standing{Reasons: noReports}, nil
+// explain lists the names that lack their goal, and has a line for each cause.
+func explain(goals []goal, unmet []wait.Answer) (reasons string, details []string) {
+	var names []https.Name
+	var failures remarks
+	for _, g := range goals {
+		for _, a := range unmet {
+			if a.About == "" || a.About == string(g.name) {
+				failures.add(g.name, a.String())
+				names = append(names, g.name)
+			}
+		}
 	}
-	var answers []wait.Answer
+	details = failures.lines()
+	if len(goals) == 1 {
+		details = failures.texts
+	}
+	return "check " + list(slices.Compact(names)), details
+}
+
+// roundOfBalancers asks whether the load balancers are ready for certificates.
+func (v view) roundOfBalancers() (round wait.Round, achieved []string) {
+	var lines []string
 	for _, b := range v.balancers() {
+		a := wait.Answer{Identity: wait.Identity{Name: b.Name}, Outcome: wait.Met, Text: b.Error}
 		switch {
 		case b.IsExempt:
 			achieved = append(achieved, b.notes()...)
 		case b.Error == "":
 			achieved = append(achieved, b.Name+": is ready for certificates")
 		case b.usesScript:
-			achieved = append(achieved, "Warning:  "+b.Name+": "+b.Error)
+			achieved = append(achieved, "Warning:  "+a.String())
+		case b.isSilent:
+			a.Outcome = wait.Unknown
 		default:
-			answers = append(answers, wait.Answer{Identity: wait.Identity{Name: b.Name}, IsUnknown: b.isSilent, Text: b.Error})
-			s.Details = append(s.Details, b.Lines...)
+			a.Outcome = wait.Stalled
+			lines = append(lines, b.Lines...)
 		}
+		round.Answers = append(round.Answers, a)
 	}
-	reasons, areUnknown := wait.Unmet(answers)
-	s.Reasons = strings.Join(reasons, "; ")
-	s.IsUnknown = areUnknown
-	return s, achieved
+	round.IfNone = noReports
+	round.Explain = func(unmet []wait.Answer) (string, []string) { return wait.Join(unmet), lines }
+	return round, achieved
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
@@ -25,8 +23,7 @@ const firstCheckWait = 5 * time.Second
 type waiter struct {
 	Operator
 	*wait.Rollout
-	wanted   route.Route // without a target for a removal
-	vanished []wait.Answer
+	wanted route.Route // without a target for a removal
 
 	checks *wait.Checks
 	// serving are the load balancers of the services with a share.
@@ -40,11 +37,11 @@ func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.T
 	}
 }
 
-// read returns the one route, with the reports.
+// read returns the one route before the change, with the reports.
 func (w *waiter) read(ctx context.Context) (*snapshot.Routes, error) {
 	v, err := w.ReadNamedRoutes(ctx, w.wanted.Name)
 	if err == nil {
-		w.vanished = w.Census.Update(ctx, w.Source, present(v))
+		w.Expect(ctx, wait.Present(v.Roll))
 	}
 	return v, err
 }
@@ -96,13 +93,12 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 	}
 	id := drain.NewID()
 	s, err := w.AwaitAnswers(ctx, change.Name.QuestionKey(id), func(ctx context.Context) (wait.Standing, error) {
-		v, err := w.read(ctx)
+		v, err := w.ReadNamedRoutes(ctx, change.Name)
 		if err != nil {
 			return wait.Standing{}, err
 		}
-		s := w.assess(v, id, change)
+		s := w.Judge(ctx, w.round(v, id, change))
 		if s.Reasons == "" {
-			s.IsUnknown = false
 			s.Reasons, err = w.lacksCheck(ctx)
 		}
 		return s, err
@@ -120,38 +116,19 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 	return err
 }
 
-// assess judges the reports, and prints what is new.
-func (w *waiter) assess(v *snapshot.Routes, question string, change Change) wait.Standing {
-	if reason := overwritten(v, change); reason != "" {
-		return wait.Standing{Reasons: reason, IsHopeless: true}
-	}
-	answers, unrelated, isRejected := slices.Clone(w.vanished), 0, false
+// round judges the reports, and prints their new warnings.
+func (w *waiter) round(v *snapshot.Routes, question string, change Change) wait.Round {
+	round := wait.NewRound(v.Roll, func(b route.Report) wait.Answer { return judge(b, question, w.wanted) })
+	round.Conflict = overwritten(v, change)
+	round.IfNone = "no load balancer takes routes; see " + DocTurnOn
+	round.IfUnrelated = "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits
 	for _, b := range v.Reports {
-		r := judge(b, question, w.wanted)
-		if answers, isRejected = append(answers, r.Answer), isRejected || r.isRejected; r.isUnrelated {
-			unrelated++
-		}
-		if fault := b.FaultOf(change.Name); fault.Reason.IsWarning() {
+		fault := b.FaultOf(change.Name)
+		if fault.Reason.IsWarning() && round.Conflict == "" {
 			w.PrintOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
 		}
 	}
-	for _, m := range v.Silent {
-		answers = append(answers, wait.Silent(m))
-	}
-	for _, a := range answers {
-		if a.IsMet || a.IsUnknown {
-			w.PrintOnce(a.String())
-		}
-	}
-	switch {
-	case len(answers) == 0:
-		return wait.Standing{Reasons: "no load balancer takes routes; see " + DocTurnOn}
-	case unrelated == len(answers):
-		const reason = "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits
-		return wait.Standing{Reasons: reason, IsHopeless: true}
-	}
-	reasons, areUnknown := wait.Unmet(answers)
-	return wait.Standing{Reasons: strings.Join(reasons, "; "), IsUnknown: areUnknown, IsHopeless: isRejected}
+	return round
 }
 
 // overwritten says what the registry has in place of a change; empty if it has the change.

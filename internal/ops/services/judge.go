@@ -7,54 +7,30 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/wait"
-	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
-// A result is how far one load balancer has a change.
-type result struct {
-	wait.Answer
-	// isUnrelated is true if it does not have the service. isFinal is true if waiting does not help.
-	isUnrelated, isFinal bool
-	// isPending is true if it is about to answer.
-	isPending bool
-	// refusals has one line for each edit that it needs.
-	refusals []string
-}
-
 // judge reads the answer to a question.
-func judge(b setting.Report, question string, wanted setting.Values) result {
+func judge(b setting.Report, question string, wanted setting.Values) wait.Answer {
 	answer, answered := b.Answers[question]
 	isCurrent := answered && hasSeen(answer, wanted)
 	refusals := refusalsOf(answer.States, wanted)
-	r := result{Answer: wait.Answer{Identity: identityOf(b)}}
 	switch {
 	case answered && len(answer.States) == 0:
-		r.IsMet = true
-		r.isUnrelated = true
-		r.Text = "does not have this service"
+		return wait.Answer{Outcome: wait.Unrelated, Text: "does not have this service"}
 	case !isCurrent && b.Error != "":
-		r.Text = notApplied(b)
+		return wait.Answer{Outcome: wait.Stalled, Text: notApplied(b)}
 	case !answered:
-		r.isPending = true
-		r.Text = hoststate.Verdict{Reason: hoststate.Unanswered}.String()
+		return wait.Unanswered
 	case !isCurrent:
-		r.isPending = true
-		r.Text = "still has the previous settings"
+		return wait.Answer{Outcome: wait.Pending, Text: "still has the previous settings"}
 	case len(refusals) > 0:
-		r.isFinal = true
-		r.refusals = refusals
-		r.Text = strings.Join(refusals, "; ")
+		return wait.Answer{Outcome: wait.Refused, Text: strings.Join(refusals, "; "), Causes: refusals}
 	case b.Unverified && !b.Stopped && !answer.AwaitsHost && b.Kind != reports.KindFeed:
-		r.IsUnknown = true
-		r.isFinal = true
-		r.Text = isUnverified
-	default:
-		r.IsMet = true
-		r.Text = confirmation(b, answer, wanted)
+		return wait.Answer{Outcome: wait.Unverifiable, Text: isUnverified}
 	}
-	return r
+	return wait.Answer{Outcome: wait.Met, Text: confirmation(b, answer, wanted)}
 }
 
 const isUnverified = "its file has the settings, but lbsync cannot see whether it runs that file"

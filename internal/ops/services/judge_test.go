@@ -4,20 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
-func (r result) outcome() string {
-	switch {
-	case r.IsMet:
-		return "met"
-	case r.IsUnknown:
-		return "unknown"
-	case r.isFinal:
-		return "refused"
-	}
-	return "pending"
+var outcomes = map[wait.Outcome]string{
+	wait.Met: "met", wait.Pending: "pending", wait.Stalled: "stalled", wait.Refused: "refused", wait.Unverifiable: "unverifiable",
 }
 
 func TestJudge(t *testing.T) {
@@ -45,17 +38,17 @@ func TestJudge(t *testing.T) {
 		"no host yet":        {answer: awaits, value: "cookie", want: "met: will run"},
 		"unknown name":       {answer: lacksName, value: "cookie", want: "refused: its lbsync does not know"},
 		"unknown name unset": {answer: lacksName, want: "met"},
-		"error":              {setting.Report{Error: "disk full"}, nil, "cookie", "pending: cannot apply changes: disk full"},
+		"error":              {setting.Report{Error: "disk full"}, nil, "cookie", "stalled: cannot apply changes: disk full"},
 		"stopped":            {setting.Report{Stopped: true}, follows, "cookie", "met: is stopped"},
 		"stopped, behind":    {setting.Report{Stopped: true}, follows, "none", "pending"},
-		"unverified":         {setting.Report{Unverified: true}, follows, "cookie", "unknown"},
+		"unverified":         {setting.Report{Unverified: true}, follows, "cookie", "unverifiable"},
 		"feed":               {setting.Report{Header: reports.Header{Kind: reports.KindFeed}}, follows, "cookie", "met: offers"},
 	} {
 		if c.answer != nil {
 			c.report.Answers = map[string]setting.Answer{"q": *c.answer}
 		}
 		r := judge(c.report, "q", setting.Values{setting.Sticky: c.value})
-		if got := r.outcome() + ": " + r.Text; !strings.HasPrefix(got, c.want) {
+		if got := outcomes[r.Outcome] + ": " + r.Text; !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -69,10 +62,11 @@ func TestEachEditIsNamedOnce(t *testing.T) {
 		setting.IdleTimeout:     {Ignored: "8h", Help: "add x"},
 		setting.Sticky:          {Ignored: "cookie", Help: "add y"},
 	}}}
-	_, lines := explain([]result{
-		judge(setting.Report{Header: reports.Header{Name: "a", Config: "f"}, Answers: answers}, "q", wanted),
-		judge(setting.Report{Header: reports.Header{Name: "b", Config: "f"}, Answers: answers}, "q", wanted),
-	})
+	var roll reports.Roll[setting.Report]
+	for _, name := range []string{"a", "b"} {
+		roll.Reports = append(roll.Reports, setting.Report{Header: reports.Header{Name: name, Config: "f"}, Answers: answers})
+	}
+	_, lines := explain(wait.NewRound(roll, func(r setting.Report) wait.Answer { return judge(r, "q", wanted) }).Answers)
 	const want = "a f, b f: does not follow response-timeout 5m, idle-timeout 8h: add x\na f, b f: does not follow sticky cookie: add y"
 	if got := strings.Join(lines, "\n"); got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -32,27 +32,26 @@ func (v view) older(service string) []olderBalancer {
 	}
 	for _, b := range v.hostReports {
 		if b.Reports() && !b.Ended {
-			add(identify(b.Name, b.Kind, b.Config, b.Member), b.Kind, b.Service == service)
+			add(wait.IdentityOf(reports.Header{Name: b.Name, Config: b.Config, Member: b.Member}), b.Kind, b.Service == service)
 		}
 	}
 	for _, r := range v.routeReports {
-		add(identify(r.Name, r.Kind, r.Config, r.Member), r.Kind, r.Has(service))
+		add(wait.IdentityOf(r.Header), r.Kind, r.Has(service))
 	}
 	return slices.DeleteFunc(all, func(b olderBalancer) bool { return v.knowsSettings(b.Identity) })
 }
 
-func (b olderBalancer) judge(service string, wanted setting.Values) result {
-	r := result{Answer: wait.Answer{Identity: b.Identity, IsMet: true, Text: isOlder}}
+func (b olderBalancer) judge(service string, wanted setting.Values) wait.Answer {
+	a := wait.Answer{Identity: b.Identity, Outcome: wait.Met, Text: isOlder}
 	switch {
 	case !b.hasService:
-		r.isUnrelated = true
-		r.Text = "does not have this service now, and " + isOlder
+		a.Outcome = wait.Unrelated
+		a.Text = "does not have this service now, and " + isOlder
 	case len(flagsOf(wanted)) > 0:
-		r.IsMet = false
-		r.isFinal = true
-		r.Text += "; " + b.help(service, wanted)
+		a.Outcome = wait.Refused
+		a.Text += "; " + b.help(service, wanted)
 	}
-	return r
+	return a
 }
 
 // help names the lines that do the same with an lbsync from before settings.

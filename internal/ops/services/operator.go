@@ -169,8 +169,8 @@ func (o Operator) warn(v view, service string, values setting.Values) {
 		}
 	}
 	for _, b := range v.older(service) {
-		if r := b.judge(service, values); !r.IsMet {
-			o.Printf("Warning:  %s", r.Answer)
+		if a := b.judge(service, values); !a.IsMet() {
+			o.Printf("Warning:  %s", a)
 		}
 	}
 	for _, a := range v.silent(service) {

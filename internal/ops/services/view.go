@@ -102,16 +102,6 @@ func (v view) unknownService(service string) string {
 // importedSuffix ends the name of an imported backend that could not keep its own.
 const importedSuffix = "-hosts"
 
-func identify(name, kind, config, member string) wait.Identity {
-	who := wait.Identity{Name: setting.Report{Header: reports.Header{Name: name, Kind: kind, Config: config}}.Balancer()}
-	if member != "" {
-		who.Label = reports.Member{Name: name, ID: member}.Label()
-	}
-	return who
-}
-
-func identityOf(r setting.Report) wait.Identity { return identify(r.Name, r.Kind, r.Config, r.Member) }
-
 // isSame also recognises a load balancer whose report is from before it became a member.
 func isSame(a, b wait.Identity) bool {
 	if a.Label != "" && b.Label != "" {
@@ -121,11 +111,16 @@ func isSame(a, b wait.Identity) bool {
 }
 
 // silent returns the load balancers that may have a service, and do not report.
-func (v view) silent(service string) []wait.Answer {
-	var answers []wait.Answer
+func (v view) silent(service string) (answers []wait.Answer) {
 	for _, m := range v.Silent {
 		answers = append(answers, wait.Silent(m))
 	}
+	return append(answers, v.silentOlder(service)...)
+}
+
+// silentOlder returns those of them that are not known to take settings.
+func (v view) silentOlder(service string) []wait.Answer {
+	var answers []wait.Answer
 	for _, b := range v.hostReports {
 		if b.Reports() || !v.mayBePrefixOf(service, b.Prefix) {
 			continue
@@ -133,7 +128,7 @@ func (v view) silent(service string) []wait.Answer {
 		who := wait.Identity{Name: b.Balancer(), Label: b.Label}
 		isListed := slices.ContainsFunc(answers, func(a wait.Answer) bool { return isSame(a.Identity, who) })
 		if !isListed && !v.knowsSettings(who) {
-			answers = append(answers, wait.Answer{Identity: who, IsUnknown: true, Text: b.Blindness().String()})
+			answers = append(answers, wait.Answer{Identity: who, Outcome: wait.Unknown, Text: b.Blindness().String()})
 		}
 	}
 	return answers
@@ -145,6 +140,6 @@ func (v view) mayBePrefixOf(service, prefix string) bool {
 }
 
 func (v view) knowsSettings(who wait.Identity) bool {
-	return slices.ContainsFunc(v.Reports, func(r setting.Report) bool { return isSame(identityOf(r), who) }) ||
+	return slices.ContainsFunc(v.Reports, func(r setting.Report) bool { return isSame(wait.IdentityOf(r.Header), who) }) ||
 		slices.ContainsFunc(v.Silent, func(m reports.Member) bool { return isSame(wait.Silent(m).Identity, who) })
 }

@@ -37,7 +37,7 @@ func (o Operator) await(ctx context.Context, v view, change Change) error {
 	for _, e := range change.Settings {
 		w.wanted[e.Name] = e.Value
 	}
-	w.Census.Update(ctx, o.Source, w.present(v))
+	w.Expect(ctx, w.round(v).Present)
 	err := w.awaitApplied(ctx)
 	if _, isUnmet := errors.AsType[*wait.Error](err); setsCheck(w.wanted) && (err == nil || isUnmet) {
 		return errors.Join(w.watchCheck(ctx, v), err)
@@ -52,7 +52,7 @@ func (w *waiter) awaitApplied(ctx context.Context) error {
 		if err != nil {
 			return wait.Standing{}, err
 		}
-		return w.assess(v, w.Census.Update(ctx, w.Source, w.present(v))), nil
+		return w.Judge(ctx, w.round(v)), nil
 	})
 	if err != nil {
 		return err
@@ -60,78 +60,39 @@ func (w *waiter) awaitApplied(ctx context.Context) error {
 	return s.Err("the change of service "+service, "applied everywhere", w.Wait)
 }
 
-// present returns the load balancers that the registry has, and whether the wait must miss them if they vanish.
-func (w *waiter) present(v view) map[wait.Identity]bool {
-	all := map[wait.Identity]bool{}
-	for _, b := range v.older(w.change.Service) {
-		all[b.Identity] = b.hasService
-	}
-	for _, a := range v.silent(w.change.Service) {
-		all[a.Identity] = true
-	}
-	for _, r := range v.Reports {
-		all[identityOf(r)] = true
-	}
-	return all
-}
-
-// assess judges the reports, and prints what is new. After one refusal it still awaits the load balancers that are about to answer, so
-// that the error names all that refuse.
-func (w *waiter) assess(v view, vanished []wait.Answer) wait.Standing {
+// round judges the reports. An lbsync from before settings has none, so the reports about its hosts stand in.
+func (w *waiter) round(v view) wait.Round {
 	service := w.change.Service
-	if reason := overwritten(v, w.change); reason != "" {
-		return wait.Standing{Reasons: reason, IsHopeless: true}
-	}
-	var results []result
-	for _, b := range v.Reports {
-		results = append(results, judge(b, w.question, w.wanted))
-	}
+	round := wait.NewRound(v.Roll, func(b setting.Report) wait.Answer { return judge(b, w.question, w.wanted) })
 	for _, b := range v.older(service) {
-		results = append(results, b.judge(service, w.wanted))
+		round.Present[b.Identity] = b.hasService
+		round.Answers = append(round.Answers, b.judge(service, w.wanted))
 	}
-	for _, a := range slices.Concat(v.silent(service), vanished) {
-		results = append(results, result{Answer: a})
+	for _, a := range v.silentOlder(service) {
+		round.Present[a.Identity] = true
+		round.Answers = append(round.Answers, a)
 	}
-	var answers []wait.Answer
-	var isRelated, isFinal, isPending bool
-	for _, r := range results {
-		answers = append(answers, r.Answer)
-		isRelated = isRelated || !r.isUnrelated
-		isFinal = isFinal || r.isFinal
-		isPending = isPending || r.isPending
-		if r.IsMet || r.IsUnknown {
-			w.PrintOnce(r.String())
-		}
+	round.Conflict = overwritten(v, w.change)
+	round.IfNone = `no load balancer reports; check "registry balancers"`
+	if len(flagsOf(w.wanted)) > 0 {
+		round.IfUnrelated = v.unknownService(service) + "; check services in lbsync.yaml"
 	}
-	switch {
-	case len(results) == 0:
-		return wait.Standing{Reasons: `no load balancer reports; check "registry balancers"`}
-	case !isRelated && len(flagsOf(w.wanted)) > 0:
-		return wait.Standing{Reasons: v.unknownService(service) + "; check services in lbsync.yaml", IsHopeless: true}
-	}
-	_, areUnknown := wait.Unmet(answers)
-	reasons, details := explain(results)
-	return wait.Standing{Reasons: reasons, Details: details, IsUnknown: areUnknown, IsHopeless: isFinal && !isPending}
+	round.Explain = explain
+	return round
 }
 
 // explain names the load balancers that lack a change, and has a line for each cause.
-func explain(results []result) (reasons string, details []string) {
+func explain(unmet []wait.Answer) (reasons string, details []string) {
 	var names []string
 	var causes findings
-	for _, r := range results {
-		if r.IsMet {
-			continue
+	for _, a := range unmet {
+		names = append(names, a.Name)
+		if len(a.Causes) == 0 {
+			causes.add(a.Name, a.Text)
 		}
-		names = append(names, r.Name)
-		if len(r.refusals) == 0 {
-			causes.add(r.Name, r.Text)
+		for _, cause := range a.Causes {
+			causes.add(a.Name, cause)
 		}
-		for _, refusal := range r.refusals {
-			causes.add(r.Name, refusal)
-		}
-	}
-	if len(names) == 0 {
-		return "", nil
 	}
 	return "check " + strings.Join(names, ", "), causes.lines()
 }

@@ -22,10 +22,10 @@ var simMutants = []mutant{
 	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
 	{"simulation: an undrain overlooks a kept drain", "internal/ops/drains/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
 	{"simulation: a drain overlooks a silent load balancer", "internal/model/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
-	{"simulation: a route's wait overlooks a silent load balancer", "internal/ops/routes/wait.go",
-		"answers = append(answers, wait.Silent(m))", "_ = m"},
+	{"simulation: a wait overlooks a silent load balancer", "internal/fleet/wait/round.go",
+		"round.Answers = append(round.Answers, Silent(m))", "_ = m"},
 	{"simulation: a route's wait needs no answer", "internal/ops/routes/judge.go",
-		"r.Text = hoststate.Verdict{Reason: hoststate.Unanswered}.String()", "r.IsMet = true\n_ = hoststate.Unanswered"},
+		"return wait.Unanswered", "return wait.Answer{Outcome: wait.Met}"},
 	{"simulation: the report of an earlier drain counts", "internal/model/hoststate/goal.go",
 		`(h.Mark == "" || b.confirmed[h.Mark]`, `(true || b.confirmed[h.Mark]`},
 }
