@@ -2,7 +2,6 @@ package lbsync
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net/netip"
 	"regexp"
@@ -12,6 +11,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/serving"
@@ -43,7 +43,7 @@ type Driver interface {
 }
 
 // ErrBusy is wrapped by errors of a balancer that answers, but too slowly. A reload would only add to its load.
-var ErrBusy = errors.New("the load balancer is busy")
+var ErrBusy = live.ErrBusy
 
 // A RestartDetector is a [Driver] that notices at little cost when somebody else reloads or restarts the balancer.
 type RestartDetector interface {

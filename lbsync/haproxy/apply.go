@@ -6,11 +6,12 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // apply sends the commands of a plan. It returns how many have worked, without deletions of disabled servers, and why a
 // reload is needed for the rest. An error means that HAProxy does not answer properly.
-func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (made int, reload []refusedChange, err error) {
+func (p plan) apply(ctx context.Context, a haproxyapi.Sender, cache *workerCache) (made int, reload []refusedChange, err error) {
 	for _, c := range p.changes {
 		sender := a
 		if c.kind == kindReplace && len(reload) == 0 { // Otherwise a reload follows anyway.
@@ -28,10 +29,10 @@ func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (m
 			continue
 		}
 		switch {
-		case c.kind == kindAdd && cannotAdd(refusal.reply):
-			cache.addRefusal(c.backend, refusal.reply)
+		case c.kind == kindAdd && cannotAdd(refusal.Reply):
+			cache.addRefusal(c.backend, refusal.Reply)
 			reload = append(reload, refusedChange{c.backend, cache.refusals[c.backend]})
-		case c.kind >= kindRemove && hasConnections(refusal.reply):
+		case c.kind >= kindRemove && hasConnections(refusal.Reply):
 		default:
 			reload = append(reload, refusedChange{c.backend, refusal.Error()})
 		}
@@ -40,12 +41,12 @@ func (p plan) apply(ctx context.Context, a commandSender, cache *workerCache) (m
 }
 
 // apply sends the commands of one change and stops at the first that is refused.
-func (c change) apply(ctx context.Context, a commandSender) (made int, refusal *replyError, err error) {
+func (c change) apply(ctx context.Context, a haproxyapi.Sender) (made int, refusal *haproxyapi.ReplyError, err error) {
 	for i, cmd := range c.commands {
 		if passed := c.result == guard.ResultPassed; cmd.unlessPassed && passed || cmd.ifPassed && !passed {
 			continue
 		}
-		reply, err := a.send(ctx, cmd.text)
+		reply, err := a.Send(ctx, cmd.text)
 		if err != nil {
 			return made, nil, err
 		}
@@ -56,12 +57,12 @@ func (c change) apply(ctx context.Context, a commandSender) (made int, refusal *
 			continue
 		}
 		if i > 0 && c.undo != "" {
-			_, err = a.send(ctx, c.undo) // The next read of the worker shows the result.
+			_, err = a.Send(ctx, c.undo) // The next read of the worker shows the result.
 		}
 		if cmd.absent != "" {
 			reply = textHasConnections + "\n"
 		}
-		return made, &replyError{command: cmd.text, reply: reply}, err
+		return made, &haproxyapi.ReplyError{Command: cmd.text, Reply: reply}, err
 	}
 	return made, nil, nil
 }
@@ -70,13 +71,13 @@ func (c change) apply(ctx context.Context, a commandSender) (made int, refusal *
 const idleCloseTime = 100 * time.Millisecond
 
 // An idleWaiter repeats a refused deletion for [idleCloseTime], as "wait srv-removable" does from HAProxy 3.0 on.
-type idleWaiter struct{ next commandSender }
+type idleWaiter struct{ next haproxyapi.Sender }
 
-func (w idleWaiter) send(ctx context.Context, command string, more ...string) (string, error) {
+func (w idleWaiter) Send(ctx context.Context, command string, more ...string) (string, error) {
 	deadline := time.Now().Add(idleCloseTime)
 	for {
 		isLast := time.Now().After(deadline)
-		reply, err := w.next.send(ctx, command, more...)
+		reply, err := w.next.Send(ctx, command, more...)
 		if err != nil || !hasConnections(reply) || isLast {
 			return reply, err
 		}

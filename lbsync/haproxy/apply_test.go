@@ -9,26 +9,27 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
 // A senderFunc lets a test act between the commands of a Sync.
 type senderFunc func(ctx context.Context, command string, more ...string) (string, error)
 
-func (f senderFunc) send(ctx context.Context, command string, more ...string) (string, error) {
+func (f senderFunc) Send(ctx context.Context, command string, more ...string) (string, error) {
 	return f(ctx, command, more...)
 }
 
 // visitAfterEachCommand has the test fail if a command leaves visitors without a host. It calls after between the command and the visit.
 func (r *liveRig) visitAfterEachCommand(t *testing.T, after func(command string)) {
 	t.Helper()
-	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender { return r.visiting(t, next, after) })
+	r.driver.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender { return r.visiting(t, next, after) })
 }
 
-func (r *liveRig) visiting(t *testing.T, socket commandSender, after func(command string)) commandSender {
+func (r *liveRig) visiting(t *testing.T, socket haproxyapi.Sender, after func(command string)) haproxyapi.Sender {
 	t.Helper()
 	return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
-		reply, err := socket.send(ctx, command, more...)
+		reply, err := socket.Send(ctx, command, more...)
 		if !strings.Contains(command, "set server") {
 			return reply, err
 		}
@@ -91,13 +92,13 @@ func TestLastHostWaitsAfterAFailedRead(t *testing.T) {
 	r.slowDown(young)
 	r.mustBring(t, old.addr)
 	hasFailed := false
-	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+	r.driver.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
 		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
-			if command == cmdState+" frontends" && !hasFailed {
+			if command == haproxyapi.CmdState+" frontends" && !hasFailed {
 				hasFailed = true
 				return "", os.ErrDeadlineExceeded
 			}
-			return next.send(ctx, command, more...)
+			return next.Send(ctx, command, more...)
 		})
 	})
 	r.visitAfterEachCommand(t, func(string) {})

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -48,7 +49,7 @@ func TestTLSBesideCABase(t *testing.T) {
 func (r *liveRig) awaitStat(t *testing.T, addr, word string) {
 	t.Helper()
 	lbtest.Eventually(t, waitLimit, word+" of "+addr, func() bool {
-		reply, err := r.driver.runtime.send(t.Context(), cmdStat)
+		reply, err := asOperator(r.driver.runtime).Send(t.Context(), haproxyapi.CmdStat)
 		_, row, _ := strings.Cut(reply, "\nfrontends,"+server(t, addr).Name()+",")
 		row, _, _ = strings.Cut(row, "\n")
 		return err == nil && strings.Contains(row, ","+word+",")

@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A workerCache has facts about one worker that HAProxy does not report, such as most options of its servers.
@@ -163,7 +164,7 @@ func (c *workerCache) takesServers(backend string) bool {
 
 // addRefusal records that a backend takes no servers by command.
 func (c *workerCache) addRefusal(backend, words string) {
-	c.refusals[backend] = fmt.Sprintf("backend %s does not support dynamic servers: %s", backend, shorten(words))
+	c.refusals[backend] = fmt.Sprintf("backend %s does not support dynamic servers: %s", backend, haproxyapi.Shorten(words))
 }
 
 // record records the effect of a change.

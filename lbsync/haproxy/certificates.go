@@ -18,7 +18,7 @@ func (d *Driver) newOutlet() *haproxycerts.Outlet {
 		program = d.conf.Check[:at+1]
 	}
 	return haproxycerts.New(haproxycerts.HAProxy{
-		Socket:    d.conf.RuntimeSocket,
+		Runtime:   d.runtime,
 		Program:   program,
 		Files:     func() []string { return d.loading().all() },
 		Generated: launch.RealPath(d.conf.Config),

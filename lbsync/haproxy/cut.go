@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // Cut ends the sessions at an address in the backends that the latest Sync has read: in the worker that serves and, with the master's
 // socket, in old ones. It leaves a server alone that is up in the worker that serves.
 func (d *Driver) Cut(ctx context.Context, addr netip.AddrPort) (n int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	ctx, cancel := context.WithTimeout(ctx, haproxyapi.CommandTimeout)
 	defer cancel()
 	n, err = d.cutServing(ctx, addr)
 	old, oldErr := d.old.cut(ctx, addr)
@@ -34,8 +36,8 @@ func (d *Driver) cutServing(ctx context.Context, addr netip.AddrPort) (int, erro
 	if len(commands) == 0 {
 		return 0, nil
 	}
-	err := d.runtime.run(ctx, func(r *round) error {
-		if r.pid != d.busy.pid { // The servers may be up in this worker. The next Sync finds the sessions in the old one.
+	err := d.runtime.Run(ctx, func(r *haproxyapi.Round) error {
+		if r.PID != d.busy.pid { // The servers may be up in this worker. The next Sync finds the sessions in the old one.
 			sessions = 0
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -33,7 +34,7 @@ func TestServerIsNotDeletedWhileARequestWaits(t *testing.T) {
 			r.start(t, dead)
 			r.mustBring(t, dead)
 			lbtest.Eventually(t, waitLimit, "the first check has passed, and the next comes in an hour", func() bool {
-				stat, err := r.driver.runtime.send(t.Context(), cmdStat)
+				stat, err := asOperator(r.driver.runtime).Send(t.Context(), haproxyapi.CmdStat)
 				return err == nil && strings.Contains(stat, "L4OK")
 			})
 			if err := dying.Close(); err != nil {
@@ -49,7 +50,7 @@ func TestServerIsNotDeletedWhileARequestWaits(t *testing.T) {
 				answer <- err
 			}()
 			lbtest.Eventually(t, waitLimit, "the request waits", func() bool {
-				sessions, err := r.driver.runtime.send(t.Context(), cmdSessions)
+				sessions, err := asOperator(r.driver.runtime).Send(t.Context(), cmdSessions)
 				return err == nil && strings.Contains(sessions, nameOf(t, dead)[len("frontends/"):])
 			})
 			r.mustBring(t, one, dead)

@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/timing"
 )
@@ -112,21 +113,23 @@ func (r *faultRig) launch(t *testing.T) {
 	t.Helper()
 	r.pid = lbtest.Start(t, lbtest.Program(t, "haproxy"), "-W", "-S", r.conf.MasterSocket, "-f", r.config).PID
 	lbtest.Eventually(t, waitLimit, "HAProxy is up", func() bool {
-		_, err := readProcesses(t.Context(), r.master())
+		_, err := haproxyapi.ReadProcesses(t.Context(), r.master())
 		return err == nil
 	})
 }
 
-func (r *faultRig) master() socket { return socket{r.conf.MasterSocket, commandTimeout} }
+func (r *faultRig) master() haproxyapi.Socket {
+	return haproxyapi.Socket{r.conf.MasterSocket, haproxyapi.CommandTimeout}
+}
 
 // reloads counts those since HAProxy was started, also the failed ones.
 func (r *faultRig) reloads(t *testing.T) int {
 	t.Helper()
-	p, err := readProcesses(t.Context(), r.master())
+	p, err := haproxyapi.ReadProcesses(t.Context(), r.master())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return p.reloads
+	return p.Reloads
 }
 
 // register puts entries of web servers, which carry the names of their keys.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -132,18 +133,18 @@ func TestFaultDeath(t *testing.T) {
 	r.start(t)
 	r.converged(t, "one", "two")
 	for _, who := range []string{"worker", "master"} {
-		p, err := readProcesses(t.Context(), r.master())
+		p, err := haproxyapi.ReadProcesses(t.Context(), r.master())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if who == "master" {
 			kill(t, r.pid)
 		} else {
-			kill(t, p.workers[0].pid)
+			kill(t, p.Workers[0].PID)
 		}
 		lbtest.Eventually(t, waitLimit, "HAProxy is gone", func() bool {
 			_, trouble := lbtest.Get(t.Context(), r.port)
-			_, err := readProcesses(t.Context(), r.master())
+			_, err := haproxyapi.ReadProcesses(t.Context(), r.master())
 			return trouble != "" && err != nil
 		})
 		// Meanwhile the world goes on.

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A server gets no traffic before it has passed the backend's check. But HAProxy takes a new server for healthy, checks it only after an
@@ -42,16 +43,16 @@ type serverCopy struct {
 }
 
 // add reports whether HAProxy has taken the copy.
-func (c *serverCopy) add(ctx context.Context, a commandSender) (added bool, err error) {
+func (c *serverCopy) add(ctx context.Context, a haproxyapi.Sender) (added bool, err error) {
 	s := c.of.joins
-	reply, err := a.send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", c.ref, s.addr, c.id, s.options+s.implied, c.times),
+	reply, err := a.Send(ctx, fmt.Sprintf("add server %s %s id %d %s weight 0 %s", c.ref, s.addr, c.id, s.options+s.implied, c.times),
 		"enable health "+c.String(), setHealth(c.ref, "up"))
 	return strings.HasPrefix(reply, string(replyRegistered)), err
 }
 
 // runFirstChecks has HAProxy check the servers that begin to take traffic, and sets the results of their changes. It returns the copies to
 // delete.
-func (p plan) runFirstChecks(ctx context.Context, r *round, cache *workerCache, extraTime time.Duration) ([]*serverCopy, error) {
+func (p plan) runFirstChecks(ctx context.Context, r *haproxyapi.Round, cache *workerCache, extraTime time.Duration) ([]*serverCopy, error) {
 	var copies []*serverCopy
 	times := fmt.Sprintf(copyTimes, (copyTimeout + extraTime/2).Milliseconds())
 	for i, c := range p.changes {
@@ -73,8 +74,8 @@ func (p plan) runFirstChecks(ctx context.Context, r *round, cache *workerCache, 
 		sleep.For(ctx, max(firstCheckPoll, time.Since(began)/8))
 		pending = slices.DeleteFunc(pending, func(one *serverCopy) bool { return one.readResult(ctx, r) })
 		if len(pending) > 0 && time.Since(began) > 2*copyOverdue {
-			err := r.checkServing(ctx)
-			if errors.Is(err, errReplaced) { // A replaced worker runs no checks.
+			err := r.CheckServing(ctx)
+			if errors.Is(err, haproxyapi.ErrReplaced) { // A replaced worker runs no checks.
 				return nil, err
 			}
 		}
@@ -83,10 +84,10 @@ func (p plan) runFirstChecks(ctx context.Context, r *round, cache *workerCache, 
 }
 
 // readResult reports whether the check is over.
-func (c *serverCopy) readResult(ctx context.Context, a commandSender) (over bool) {
+func (c *serverCopy) readResult(ctx context.Context, a haproxyapi.Sender) (over bool) {
 	// Of all proxies: by its name, HAProxy would find a frontend that is named as the backend.
-	command, status := fmt.Sprintf("%s -1 4 %d", cmdStat, c.id), ""
-	reply, _ := a.send(ctx, command) // Without a reply there is no result.
+	command, status := fmt.Sprintf("%s -1 4 %d", haproxyapi.CmdStat, c.id), ""
+	reply, _ := a.Send(ctx, command) // Without a reply there is no result.
 	_ = table{command, ',', []string{"pxname", "check_status"}}.read(reply, func(r *record) {
 		if r.text("pxname") == c.backend {
 			status = r.text("check_status")
@@ -94,7 +95,7 @@ func (c *serverCopy) readResult(ctx context.Context, a commandSender) (over bool
 	})
 	if status == "INI" && !c.overdueAt.IsZero() && time.Now().After(c.overdueAt) {
 		c.overdueAt = time.Time{}
-		_, _ = a.send(ctx, deletion(c.ref).text) // The next read shows whether these have worked.
+		_, _ = a.Send(ctx, deletion(c.ref).text) // The next read shows whether these have worked.
 		_, _ = c.add(ctx, a)
 	}
 	switch strings.TrimPrefix(status, "* ") { // The star marks a check that runs.
@@ -110,9 +111,9 @@ func (c *serverCopy) readResult(ctx context.Context, a commandSender) (over bool
 }
 
 // deleteCopies leaves to a later plan what it cannot delete.
-func deleteCopies(ctx context.Context, a commandSender, copies []*serverCopy) {
+func deleteCopies(ctx context.Context, a haproxyapi.Sender, copies []*serverCopy) {
 	for _, one := range copies {
-		if _, err := a.send(ctx, deletion(one.ref).text); err != nil {
+		if _, err := a.Send(ctx, deletion(one.ref).text); err != nil {
 			return
 		}
 	}

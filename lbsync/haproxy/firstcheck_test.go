@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/base/child/childtest"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -36,7 +37,7 @@ func TestJoiningHostPassesTheRealCheck(t *testing.T) {
 			}
 		}
 	}
-	if state, _ := r.driver.runtime.send(t.Context(), cmdState); strings.Contains(state, copySuffix) {
+	if state, _ := asOperator(r.driver.runtime).Send(t.Context(), haproxyapi.CmdState); strings.Contains(state, copySuffix) {
 		t.Errorf("a copy is left:\n%s", state)
 	}
 }
@@ -181,22 +182,22 @@ func TestRollingDeployWithRareChecks(t *testing.T) {
 
 // A postponer is a HAProxy that does not begin the check of the first copy, as when it loses the CPU before "enable health".
 type postponer struct {
-	commandSender
+	haproxyapi.Sender
 	done bool
 }
 
-func (p *postponer) send(ctx context.Context, command string, more ...string) (string, error) {
+func (p *postponer) Send(ctx context.Context, command string, more ...string) (string, error) {
 	if strings.HasPrefix(command, "add server") && !p.done {
 		p.done, command = true, command+" downinter 1h inter 1h"
 	}
-	return p.commandSender.send(ctx, command, more...)
+	return p.Sender.Send(ctx, command, more...)
 }
 
 func TestPostponedFirstCheckStartsAgain(t *testing.T) {
 	t.Parallel()
 	host := newCheckedHost(t, "127.0.0.2", "host")
 	r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"))
-	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender { return &postponer{commandSender: next} })
+	r.driver.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender { return &postponer{Sender: next} })
 	r.mustBring(t, host.addr)
 	if !r.only(t, "host") {
 		t.Error("the host does not serve")

@@ -68,6 +68,7 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/lint"
@@ -119,8 +120,8 @@ type Driver struct {
 	renderer renderer
 	resolver resolver
 	// runtime leads to the worker that serves, and master to the master; nil if not configured.
-	runtime *runtimeAPI
-	master  commandSender
+	runtime *haproxyapi.Client
+	master  haproxyapi.Sender
 	cache   *workerCache
 	// bare is the file for pools without servers.
 	bare *parsedFile
@@ -208,12 +209,12 @@ func (d *Driver) open() error {
 		return fmt.Errorf("master_socket: %w", err)
 	}
 	if d.conf.MasterSocket != "" {
-		d.master = socket{d.conf.MasterSocket, commandTimeout}
+		d.master = haproxyapi.Socket{d.conf.MasterSocket, haproxyapi.CommandTimeout}
 	}
 	keepAlive := func() time.Duration { return keepAliveTime(haproxyconf.Read(d.loading().all()).Sections) }
-	d.old = oldWorkers{master: d.master, watch: newOldWatch(socket{path: d.conf.MasterSocket, timeout: oldReplyTimeout}, keepAlive)}
+	d.old = oldWorkers{master: d.master, watch: newOldWatch(haproxyapi.Socket{Path: d.conf.MasterSocket, Timeout: oldReplyTimeout}, keepAlive)}
 	if d.conf.RuntimeSocket != "" {
-		d.runtime = &runtimeAPI{stats: socket{d.conf.RuntimeSocket, commandTimeout}.newConnection, master: d.master}
+		d.runtime = &haproxyapi.Client{Stats: haproxyapi.Socket{d.conf.RuntimeSocket, haproxyapi.CommandTimeout}.NewConnection, Master: d.master}
 	}
 	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err

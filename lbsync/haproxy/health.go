@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/knock"
 )
 
@@ -36,7 +37,7 @@ const (
 // A healthKeeper polls HAProxy's checks and carries out what [guard.Checks] decides. It overrides a check only by "set server health",
 // and never switches one off. So without lbsync, HAProxy is back to its own results after "fall" checks.
 type healthKeeper struct {
-	runtime   *runtimeAPI
+	runtime   *haproxyapi.Client
 	routesMap string // empty without routes
 	services  atomic.Pointer[map[string]config.Service]
 
@@ -51,7 +52,7 @@ type healthKeeper struct {
 	unpublished bool              // a decision has changed something, and HAProxy may not have it yet
 }
 
-func newHealthKeeper(runtime *runtimeAPI, routesMap string, services map[string]config.Service) *healthKeeper {
+func newHealthKeeper(runtime *haproxyapi.Client, routesMap string, services map[string]config.Service) *healthKeeper {
 	k := &healthKeeper{runtime: runtime, routesMap: routesMap, backends: map[string]*watchedBackend{}, ignored: map[string]string{}}
 	k.services.Store(&services)
 	return k
@@ -238,7 +239,7 @@ func (k *healthKeeper) due(ctx context.Context) (names []string) {
 	if total <= fewServers {
 		return names
 	}
-	_, reply, _ := k.runtime.ask(ctx, cmdBackends) // What cannot be read is not examined.
+	_, reply, _ := k.runtime.Ask(ctx, cmdBackends) // What cannot be read is not examined.
 	names = nil
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -258,15 +259,15 @@ func (k *healthKeeper) poll(ctx context.Context, names []string) (rows int) {
 	}
 	k.polling.Lock()
 	defer k.polling.Unlock()
-	for range maxRounds {
+	for range haproxyapi.MaxRounds {
 		renewed := k.renewals(names)
-		r, replies, err := k.runtime.open(ctx, append(k.queries(names), renewed.commands()...)...)
+		r, replies, err := k.runtime.Open(ctx, append(k.queries(names), renewed.commands()...)...)
 		if err != nil {
 			break
 		}
 		rows, err = k.examine(ctx, r, names, replies, renewed)
-		r.disconnect()
-		if !errors.Is(err, errReplaced) { // After any other error, the next poll shows what has worked.
+		r.Disconnect()
+		if !errors.Is(err, haproxyapi.ErrReplaced) { // After any other error, the next poll shows what has worked.
 			break
 		}
 	}
@@ -274,13 +275,13 @@ func (k *healthKeeper) poll(ctx context.Context, names []string) (rows int) {
 }
 
 // pollWithin examines some backends in the round of a Sync. It leaves the round disconnected.
-func (k *healthKeeper) pollWithin(ctx context.Context, r *round, names []string) error {
-	r.disconnect()
+func (k *healthKeeper) pollWithin(ctx context.Context, r *haproxyapi.Round, names []string) error {
+	r.Disconnect()
 	k.polling.Lock()
 	defer k.polling.Unlock()
-	defer r.disconnect()
+	defer r.Disconnect()
 	renewed := k.renewals(names)
-	replies, err := r.query(ctx, append(k.queries(names), renewed.commands()...)...)
+	replies, err := r.Query(ctx, append(k.queries(names), renewed.commands()...)...)
 	if err != nil {
 		return err
 	}
@@ -293,7 +294,9 @@ func (k *healthKeeper) queries(names []string) []string {
 }
 
 // examine sends the commands that follow from the replies to the queries. It returns how many servers these have.
-func (k *healthKeeper) examine(ctx context.Context, r *round, names []string, replies string, renewed renewals) (rows int, err error) {
+func (k *healthKeeper) examine(
+	ctx context.Context, r *haproxyapi.Round, names []string, replies string, renewed renewals,
+) (rows int, err error) {
 	backends := parseBackends(replies)
 	for _, servers := range backends {
 		rows += len(servers)
@@ -312,14 +315,14 @@ func (k *healthKeeper) examine(ctx context.Context, r *round, names []string, re
 }
 
 // overrideChecks sends commands, and fails unless the worker still serves. The next poll shows whether they have worked.
-func overrideChecks(ctx context.Context, r *round, commands []string) error {
+func overrideChecks(ctx context.Context, r *haproxyapi.Round, commands []string) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	if _, err := r.send(ctx, commands[0], commands[1:]...); err != nil {
+	if _, err := r.Send(ctx, commands[0], commands[1:]...); err != nil {
 		return err
 	}
-	return r.checkServing(ctx)
+	return r.CheckServing(ctx)
 }
 
 func (k *healthKeeper) decide(names []string, backends map[string][]checkedServer) (commands []string, revivals []revival) {
@@ -374,12 +377,12 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon. It fails if the
 // round's worker stops.
-func (k *healthKeeper) awaitSuccessors(ctx context.Context, r *round, names []string) error {
+func (k *healthKeeper) awaitSuccessors(ctx context.Context, r *haproxyapi.Round, names []string) error {
 	waiting, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
 	for waiting.Err() == nil {
 		err := k.pollWithin(waiting, r, names)
-		if errors.Is(err, errReplaced) || errors.Is(err, errNotRunning) { // After any other error, the wait continues.
+		if errors.Is(err, haproxyapi.ErrReplaced) || errors.Is(err, haproxyapi.ErrNotRunning) { // After any other error, the wait continues.
 			return err
 		}
 		if !slices.ContainsFunc(names, k.expectsSuccessor) {

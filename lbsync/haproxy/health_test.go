@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/serving"
 )
@@ -70,13 +71,13 @@ func (s *turns) await(ctx context.Context) {
 
 // A pollCounter counts the reads of HAProxy's checks.
 type pollCounter struct {
-	commandSender
+	haproxyapi.Sender
 	polls *atomic.Int64
 }
 
-func (c pollCounter) send(ctx context.Context, command string, more ...string) (string, error) {
-	reply, err := c.commandSender.send(ctx, command, more...)
-	if err == nil && strings.HasPrefix(command, cmdState) {
+func (c pollCounter) Send(ctx context.Context, command string, more ...string) (string, error) {
+	reply, err := c.Sender.Send(ctx, command, more...)
+	if err == nil && strings.HasPrefix(command, haproxyapi.CmdState) {
 		c.polls.Add(1)
 	}
 	return reply, err
@@ -93,7 +94,8 @@ func newHealthRig(t *testing.T, values ...string) (r *liveRig, stop func()) {
 func (r *liveRig) keepServing(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	r.driver.health.runtime = r.driver.runtime.through(func(next commandSender) commandSender { return pollCounter{next, &r.turns.polls} })
+	r.driver.health.runtime = through(r.driver.runtime,
+		func(next haproxyapi.Sender) haproxyapi.Sender { return pollCounter{next, &r.turns.polls} })
 	done := make(chan struct{})
 	go func() { defer close(done); r.driver.KeepServing(ctx, slog.New(slog.DiscardHandler)) }()
 	stop = func() { cancel(); <-done }
@@ -182,12 +184,12 @@ func TestFailingOpenIsReportedOnceItIsTrue(t *testing.T) {
 	k, names := r.driver.health, []string{"missing", "frontends"}
 	r.driver.HealthChanged()
 	var batches []int
-	k.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+	k.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
 		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
 			if batches = append(batches, 1+len(more)); len(r.driver.IgnoredChecks()) > 0 || r.driver.HealthChanged() {
 				t.Errorf("failing open is reported before %q", command)
 			}
-			return next.send(ctx, command, more...)
+			return next.Send(ctx, command, more...)
 		})
 	})
 	k.poll(t.Context(), names)
@@ -200,10 +202,10 @@ func TestFailingOpenIsReportedOnceItIsTrue(t *testing.T) {
 func TestChecksAreReadInOneConnection(t *testing.T) {
 	t.Parallel()
 	r, _ := newHealthRig(t, newCheckedHost(t, "127.0.0.2", "a").addr)
-	for _, sender := range []commandSender{r.driver.runtime, &runtimeAPI{master: r.driver.master}} {
+	for _, sender := range []haproxyapi.Sender{asOperator(r.driver.runtime), asOperator(&haproxyapi.Client{Master: r.driver.master})} {
 		for _, names := range [][]string{{"missing", "frontends"}, {"frontends", "missing"}, {"frontends", "frontends"}} {
 			queries := checkQueries(names, len(names))
-			replies, err := sender.send(t.Context(), queries[0], queries[1:]...)
+			replies, err := sender.Send(t.Context(), queries[0], queries[1:]...)
 			if got := parseBackends(replies); len(got) != 1 || len(got["frontends"]) != 1 {
 				t.Errorf("%q: %v, %v", names, got, err)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A watchedBackend translates between HAProxy's checks of one backend and [guard.Checks].
@@ -189,7 +190,7 @@ type checkedServer struct {
 func parseChecks(reply string) (map[string][]checkedServer, error) {
 	backends := map[string][]checkedServer{}
 	columns := []string{"be_name", "srv_name", "srv_op_state", "srv_admin_state", "srv_uweight", "srv_check_status", "srv_check_health"}
-	return backends, table{cmdState, ' ', columns}.read(strings.TrimPrefix(reply, "1\n"), func(r *record) {
+	return backends, table{haproxyapi.CmdState, ' ', columns}.read(strings.TrimPrefix(reply, "1\n"), func(r *record) {
 		op := r.number("srv_op_state")
 		s := checkedServer{
 			ref: ref{r.text("be_name"), r.text("srv_name")}, up: op == opStarting || op == opRunning,
@@ -216,11 +217,11 @@ const fewBackends = 5
 // checkQueries returns the commands that read at least these of total backends.
 func checkQueries(names []string, total int) (commands []string) {
 	if len(names) > max(fewBackends, total/2) {
-		return []string{cmdState}
+		return []string{haproxyapi.CmdState}
 	}
 	for _, name := range names {
-		if checkCommand(name) == nil { // A template may have named it.
-			commands = append(commands, cmdState+" "+name)
+		if haproxyapi.CheckCommand(name) == nil { // A template may have named it.
+			commands = append(commands, haproxyapi.CmdState+" "+name)
 		}
 	}
 	return commands

@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/serving"
 )
 
@@ -43,7 +44,7 @@ func (d *Driver) isSettled(r lbsync.SyncResult) bool {
 // changeWithin is [Driver.change] for a file that differs from the baseline in the servers of some services. If anything is unusual,
 // before or afterwards, it compares all backends.
 func (d *Driver) changeWithin(
-	ctx context.Context, r *round, want *parsedFile, base baseline, services []string,
+	ctx context.Context, r *haproxyapi.Round, want *parsedFile, base baseline, services []string,
 ) (lbsync.SyncResult, error) {
 	names := d.scope(want, base, services)
 	if names == nil {
@@ -138,14 +139,14 @@ func cutBackend(list []serving.Server, name string) (before, own, rest []serving
 }
 
 // readFor reads as much of a worker as a file is compared with. For a partial file, it must be the worker of the latest Sync.
-func readFor(ctx context.Context, r *round, want *parsedFile, latestPID int) (*runningWorker, error) {
+func readFor(ctx context.Context, r *haproxyapi.Round, want *parsedFile, latestPID int) (*runningWorker, error) {
 	if want.scope == nil {
 		return readWorker(ctx, r)
 	}
-	if r.pid != latestPID || r.generation != want.generation {
+	if r.PID != latestPID || r.Generation != want.generation {
 		return nil, errNeedsFullSync
 	}
-	worker := &runningWorker{pid: r.pid, generation: r.generation, backends: map[string]runningServers{}}
+	worker := &runningWorker{pid: r.PID, generation: r.Generation, backends: map[string]runningServers{}}
 	for _, name := range want.scope {
 		if err := worker.readBackend(ctx, r, name); err != nil {
 			return nil, err
@@ -155,16 +156,16 @@ func readFor(ctx context.Context, r *round, want *parsedFile, latestPID int) (*r
 }
 
 // readBackend adds one backend to a partial worker. It asks for the statistics by the backend's id, because a frontend may have the same name.
-func (worker *runningWorker) readBackend(ctx context.Context, a commandSender, name string) error {
-	if checkCommand(name) != nil { // The operator has named it.
+func (worker *runningWorker) readBackend(ctx context.Context, a haproxyapi.Sender, name string) error {
+	if haproxyapi.CheckCommand(name) != nil { // The operator has named it.
 		return errNeedsFullSync
 	}
-	state, err := a.send(ctx, cmdState+" "+name)
+	state, err := a.Send(ctx, haproxyapi.CmdState+" "+name)
 	if err != nil {
 		return err
 	}
 	proxy := cmp.Or(backendID(state), name)
-	stat, err := a.send(ctx, fmt.Sprintf("%s %s 6 -1", cmdStat, proxy)) // The backend and its servers.
+	stat, err := a.Send(ctx, fmt.Sprintf("%s %s 6 -1", haproxyapi.CmdStat, proxy)) // The backend and its servers.
 	if err != nil {
 		return err
 	}
@@ -179,6 +180,7 @@ func (worker *runningWorker) readBackend(ctx context.Context, a commandSender, n
 
 // backendID finds it in the state of one backend. It is empty if the backend has no servers.
 func backendID(state string) (id string) {
-	_ = table{cmdState, ' ', []string{"be_id"}}.read(strings.TrimPrefix(state, "1\n"), func(r *record) { id = r.text("be_id") }) // readState checks it.
+	ids := table{haproxyapi.CmdState, ' ', []string{"be_id"}}
+	_ = ids.read(strings.TrimPrefix(state, "1\n"), func(r *record) { id = r.text("be_id") }) // readState checks it.
 	return id
 }

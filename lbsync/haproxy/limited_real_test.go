@@ -11,28 +11,29 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
 // A meter counts the bytes of HAProxy's replies, without the polls for a first check: their number depends on timing.
 type meter struct {
-	commandSender
+	haproxyapi.Sender
 	bytes int
 }
 
-func (m *meter) send(ctx context.Context, command string, more ...string) (string, error) {
-	reply, err := m.commandSender.send(ctx, command, more...)
-	if !strings.HasPrefix(command, cmdStat+" -1 4 ") {
+func (m *meter) Send(ctx context.Context, command string, more ...string) (string, error) {
+	reply, err := m.Sender.Send(ctx, command, more...)
+	if !strings.HasPrefix(command, haproxyapi.CmdStat+" -1 4 ") {
 		m.bytes += len(reply)
 	}
 	return reply, err
 }
 
 // A patientSender ignores deadlines such as [oldTimeout]. A round that misses one is rightly incomplete, and the next is not limited.
-type patientSender struct{ commandSender }
+type patientSender struct{ haproxyapi.Sender }
 
-func (s patientSender) send(ctx context.Context, command string, more ...string) (string, error) {
-	return s.commandSender.send(context.WithoutCancel(ctx), command, more...)
+func (s patientSender) Send(ctx context.Context, command string, more ...string) (string, error) {
+	return s.Sender.Send(context.WithoutCancel(ctx), command, more...)
 }
 
 // newLargeRig runs services of five hosts, which are hardly ever checked. The frontend has the name of the first backend, if HAProxy
@@ -90,12 +91,12 @@ func syncPools(t *testing.T, d *Driver, pools []pool.Pool, changed ...string) lb
 func TestLimitedSyncReadsLittleAndLeavesDriftToTheNext(t *testing.T) {
 	t.Parallel()
 	r, pools := newLargeRig(t, 100)
-	one, socket := lbtest.NewBackend(t, "one", "127.2.0.1"), &meter{commandSender: r.driver.runtime}
+	one, socket := lbtest.NewBackend(t, "one", "127.2.0.1"), &meter{Sender: asOperator(r.driver.runtime)}
 	if err := sendSilent(t.Context(), socket, setState(ref{"service7", pools[7].Servers[0].Name()}, "maint")); err != nil {
 		t.Fatal(err)
 	}
-	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
-		socket.commandSender = next
+	r.driver.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
+		socket.Sender = next
 		return socket
 	})
 	pools[0].Servers[0].State = pool.Drain

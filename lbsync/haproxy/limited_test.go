@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A simulatedWorker is a HAProxy with a [simulation] for each backend. It also answers as its master.
@@ -45,20 +46,20 @@ func (w *simulatedWorker) start(file []byte) {
 	}
 }
 
-func (w *simulatedWorker) send(ctx context.Context, text string, _ ...string) (string, error) {
+func (w *simulatedWorker) Send(ctx context.Context, text string, _ ...string) (string, error) {
 	words := append(strings.Fields(text), "", "")
 	switch {
-	case text == cmdInfo:
+	case text == haproxyapi.CmdInfo:
 		return fmt.Sprintf("Name: HAProxy\nPid: %d\n\n", w.pid), nil
-	case text == cmdGeneration:
-		return generationVariable + ": type=str value=<" + w.generation + ">\n\n", nil
-	case text == cmdProcesses:
+	case text == haproxyapi.CmdGeneration:
+		return haproxyapi.GenerationVariable + ": type=str value=<" + w.generation + ">\n\n", nil
+	case text == haproxyapi.CmdProcesses:
 		return fmt.Sprintf("#<PID> <type> <reloads>\n1 master 0\n# workers\n%d worker 0\n\n", w.pid), nil
 	case text == cmdSessions, text[0] == '@':
 		return "\n", nil
-	case strings.HasPrefix(text, cmdStat):
+	case strings.HasPrefix(text, haproxyapi.CmdStat):
 		return "# pxname,svname,scur,slim,status,bck,type,cookie\n" + w.rows(words[2], statRows) + "\n", nil
-	case strings.HasPrefix(text, cmdState):
+	case strings.HasPrefix(text, haproxyapi.CmdState):
 		header := "1\n# be_id srv_op_state srv_check_health " + strings.Join(stateColumns, " ") + "\n"
 		return header + w.rows(words[3], stateRows) + "\n", nil
 	}
@@ -68,7 +69,7 @@ func (w *simulatedWorker) send(ctx context.Context, text string, _ ...string) (s
 	}
 	name, _, _ := strings.Cut(words[2]+words[3], "/")
 	name = strings.TrimPrefix(name, "server")
-	return w.backends[name].send(ctx, strings.Replace(text, " "+name+"/", " a/", 1))
+	return w.backends[name].Send(ctx, strings.Replace(text, " "+name+"/", " a/", 1))
 }
 
 // rows returns those of the backend with a name or an id, or of all.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/route"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // An old worker follows the routes as far as it has hosts for them. Once it has only streams, the other routes lead to [Unavailable], which
@@ -42,15 +43,17 @@ func (m *routeMap) otherWorkers(ctx context.Context) (others map[int]oldWorker, 
 		n, visible := visibleSiblings(m.pid)
 		return nil, visible && n == 0
 	}
-	now, err := readProcesses(ctx, m.master)
+	now, err := haproxyapi.ReadProcesses(ctx, m.master)
 	if err != nil {
 		return nil, false
 	}
-	all := slices.Concat(now.workers, now.old)
-	runs := func(pid int) bool { return slices.ContainsFunc(all, func(p process) bool { return p.pid == pid }) }
+	all := slices.Concat(now.Workers, now.Old)
+	runs := func(pid int) bool {
+		return slices.ContainsFunc(all, func(p haproxyapi.Process) bool { return p.PID == pid })
+	}
 	maps.DeleteFunc(m.workers, func(pid int, _ *workerMap) bool { return !runs(pid) })
 	areAll = runs(m.pid)
-	return m.old.poll(ctx, slices.DeleteFunc(all, func(p process) bool { return p.pid == m.pid })), areAll
+	return m.old.poll(ctx, slices.DeleteFunc(all, func(p haproxyapi.Process) bool { return p.PID == m.pid })), areAll
 }
 
 // syncOldWorker returns the routes that a worker's idle clients may still follow to a previous target.

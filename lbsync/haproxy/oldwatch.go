@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 )
 
@@ -26,7 +27,7 @@ const (
 // Nobody can change the servers of a stopping worker, and it accepts no clients. So its latest answer stays in use if it hangs afterwards,
 // and it holds up no drain of another host.
 type oldWatch struct {
-	master    commandSender
+	master    haproxyapi.Sender
 	slots     chan struct{} // see [maxOldCommands]
 	keepAlive func() time.Duration
 	// changed is set when the routes that old workers can serve may be others.
@@ -48,12 +49,12 @@ type watchedWorker struct {
 	unansweredSince time.Time
 }
 
-func newOldWatch(master commandSender, keepAlive func() time.Duration) *oldWatch {
+func newOldWatch(master haproxyapi.Sender, keepAlive func() time.Duration) *oldWatch {
 	return &oldWatch{master: master, keepAlive: keepAlive, slots: make(chan struct{}, maxOldCommands), workers: map[int]*watchedWorker{}}
 }
 
 // poll returns what is known of these workers, and forgets all others. It waits only for first answers, and only briefly.
-func (o *oldWatch) poll(ctx context.Context, list []process) map[int]oldWorker {
+func (o *oldWatch) poll(ctx context.Context, list []haproxyapi.Process) map[int]oldWorker {
 	began := time.Now()
 	watched := o.startReads(context.WithoutCancel(ctx), list)
 	known := make(map[int]oldWorker, len(watched))
@@ -99,19 +100,19 @@ func (o *oldWatch) get(w *watchedWorker) watchedWorker {
 }
 
 // startReads starts those that are due, and returns the workers of the list.
-func (o *oldWatch) startReads(ctx context.Context, list []process) map[int]*watchedWorker {
+func (o *oldWatch) startReads(ctx context.Context, list []haproxyapi.Process) map[int]*watchedWorker {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(o.workers, func(pid int, w *watchedWorker) bool { // In a container, a younger process may have the same id.
-		return !slices.ContainsFunc(list, func(p process) bool { return p.pid == pid && p.uptime+uptimeSlack >= now.Sub(w.seenAt) })
+		return !slices.ContainsFunc(list, func(p haproxyapi.Process) bool { return p.PID == pid && p.Uptime+uptimeSlack >= now.Sub(w.seenAt) })
 	})
 	for _, p := range list {
-		w := o.workers[p.pid]
+		w := o.workers[p.PID]
 		if w == nil {
-			to := &oldSender{worker: workerSender{o.master, p.pid}, turn: make(chan struct{}, 1), slots: o.slots}
+			to := &oldSender{worker: haproxyapi.Worker{o.master, p.PID}, turn: make(chan struct{}, 1), slots: o.slots}
 			w = &watchedWorker{latest: oldWorker{to: to}, seenAt: now}
-			o.workers[p.pid] = w
+			o.workers[p.PID] = w
 		}
 		if w.reading == nil && (!w.latest.isStopping() || !now.Before(w.dueAt)) {
 			w.reading, w.askedAt = make(chan struct{}), now
@@ -153,14 +154,14 @@ var errOldWorkerHangs = errors.New("an old HAProxy worker is not responding")
 
 // An oldSender sends an old worker one command at a time, and fails immediately while the worker hangs. It is safe for concurrent use.
 type oldSender struct {
-	worker workerSender
+	worker haproxyapi.Worker
 	turn   chan struct{}             // one slot: a command is open
 	slots  chan struct{}             // the same for all old workers
 	since  atomic.Pointer[time.Time] // when the open command began; nil for none
 }
 
-// send returns when ctx ends, but its command stays open until the worker replies or exits.
-func (s *oldSender) send(ctx context.Context, command string, more ...string) (string, error) {
+// Send returns when ctx ends, but its command stays open until the worker replies or exits.
+func (s *oldSender) Send(ctx context.Context, command string, more ...string) (string, error) {
 	if err := s.acquire(ctx); err != nil {
 		return "", err
 	}
@@ -168,7 +169,7 @@ func (s *oldSender) send(ctx context.Context, command string, more ...string) (s
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		reply, err = s.worker.send(context.WithoutCancel(ctx), command, more...)
+		reply, err = s.worker.Send(context.WithoutCancel(ctx), command, more...)
 		<-s.slots
 		s.endTurn()
 		done <- err
@@ -187,7 +188,7 @@ func (s *oldSender) acquire(ctx context.Context) error {
 	if since := s.since.Load(); since != nil {
 		patience -= time.Since(*since)
 	}
-	if ctx.Err() != nil || procs.IsSuspended(s.worker.pid, "haproxy") {
+	if ctx.Err() != nil || procs.IsSuspended(s.worker.PID, "haproxy") {
 		return errOldWorkerHangs
 	}
 	select {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/pool"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 
@@ -26,7 +27,7 @@ const streamAge = time.Second
 
 // An oldWorker finishes connections with an earlier configuration.
 type oldWorker struct {
-	to commandSender
+	to haproxyapi.Sender
 	// servers are those that may get requests from it or have open ones, by its answer to the read that began at readAt.
 	servers []*runningServer
 	readAt  time.Time
@@ -53,7 +54,7 @@ func (w oldWorker) mayHaveSent(leftAt time.Time) bool {
 // reread returns the worker as it is now.
 func (w oldWorker) reread(ctx context.Context, keepAlive func() time.Duration) (oldWorker, error) {
 	w.readAt = time.Now()
-	info, err := w.to.send(ctx, cmdInfo)
+	info, err := w.to.Send(ctx, haproxyapi.CmdInfo)
 	if err != nil {
 		return w, err
 	}
@@ -92,8 +93,8 @@ func (w oldWorker) rereadServers(ctx context.Context) (oldWorker, error) {
 // activityColumns count the sessions of a backend that begin, end, leave the queue, or move to another server.
 var activityColumns = []string{"stot", "scur", "qcur", "wredis"}
 
-func readActivity(ctx context.Context, worker commandSender) (string, error) {
-	reply, err := worker.send(ctx, cmdBackends)
+func readActivity(ctx context.Context, worker haproxyapi.Sender) (string, error) {
+	reply, err := worker.Send(ctx, cmdBackends)
 	if err != nil {
 		return "", err
 	}
@@ -112,10 +113,10 @@ var (
 	busyClient = regexp.MustCompile(` src=(\S+) fe=\S+ be=\S+ srv=[^<]`)
 )
 
-// parseLastClients returns the number of clients in a reply to cmdInfo, if the worker accepts no more.
+// parseLastClients returns the number of clients in a reply to "show info", if the worker accepts no more.
 func parseLastClients(info string) (clients int, stopping bool) {
 	count := connectionCount.FindStringSubmatch(info)
-	if count == nil || !strings.Contains(info, infoStopping) {
+	if count == nil || !strings.Contains(info, haproxyapi.InfoStopping) {
 		return 0, false
 	}
 	clients, err := strconv.Atoi(count[1])
@@ -124,7 +125,7 @@ func parseLastClients(info string) (clients int, stopping bool) {
 
 // areAllBusy reports whether each client has a stream at a server. Count the clients first: their number only falls.
 func (w oldWorker) areAllBusy(ctx context.Context, clients int) bool {
-	reply, err := w.to.send(ctx, cmdSessions)
+	reply, err := w.to.Send(ctx, cmdSessions)
 	busy := map[string]bool{}
 	for i, stream := range busyClient.FindAllStringSubmatch(reply, -1) {
 		client := stream[1]

@@ -25,7 +25,7 @@ const (
 
 type cannedWorker map[string]string
 
-func (w cannedWorker) send(_ context.Context, command string, _ ...string) (string, error) {
+func (w cannedWorker) Send(_ context.Context, command string, _ ...string) (string, error) {
 	return w[command], nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 )
 
@@ -22,7 +23,7 @@ const (
 
 // oldWorkers are those of one HAProxy, as the driver has seen them last.
 type oldWorkers struct {
-	master commandSender // nil if not configured
+	master haproxyapi.Sender // nil if not configured
 	watch  *oldWatch
 	byPID  map[int]oldWorker
 }
@@ -43,9 +44,9 @@ func (o *oldWorkers) list(ctx context.Context, pid int) (old []oldWorker, incomp
 	}
 	brief, cancel := context.WithTimeout(ctx, oldTimeout)
 	defer cancel()
-	now, err := readProcesses(brief, o.master)
-	all := slices.Concat(now.workers, now.old)
-	others := slices.DeleteFunc(slices.Clone(all), func(p process) bool { return p.pid == pid })
+	now, err := haproxyapi.ReadProcesses(brief, o.master)
+	all := slices.Concat(now.Workers, now.Old)
+	others := slices.DeleteFunc(slices.Clone(all), func(p haproxyapi.Process) bool { return p.PID == pid })
 	switch {
 	case err != nil:
 		incomplete = "cannot inspect old HAProxy workers: the master is not responding on master_socket"
@@ -122,8 +123,8 @@ func siblings(all []procs.Process, pid int) (n int, visible bool) {
 var streamLine = regexp.MustCompile(`(?m)^(0x[0-9a-f]+): .* be=(\S+) srv=(\S+) `)
 
 // cutStreams ends the streams of some servers one by one: an old worker refuses all commands for servers.
-func cutStreams(ctx context.Context, worker commandSender, servers []*runningServer) (n int, err error) {
-	list, err := worker.send(ctx, cmdSessions)
+func cutStreams(ctx context.Context, worker haproxyapi.Sender, servers []*runningServer) (n int, err error) {
+	list, err := worker.Send(ctx, cmdSessions)
 	if err != nil {
 		return 0, err
 	}
@@ -143,11 +144,11 @@ func cutStreams(ctx context.Context, worker commandSender, servers []*runningSer
 }
 
 // sendSilent sends commands that have no reply if they work. A stream that has ended meanwhile is no error.
-func sendSilent(ctx context.Context, to commandSender, commands ...string) error {
-	reply, err := to.send(ctx, commands[0], commands[1:]...)
+func sendSilent(ctx context.Context, to haproxyapi.Sender, commands ...string) error {
+	reply, err := to.Send(ctx, commands[0], commands[1:]...)
 	for line := range strings.Lines(reply) {
 		if strings.TrimSpace(line) != "" && !strings.HasPrefix(line, "No such session") {
-			return &replyError{command: commands[0], reply: line}
+			return &haproxyapi.ReplyError{Command: commands[0], Reply: line}
 		}
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/route"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxyroutes"
 )
 
@@ -31,21 +32,22 @@ type crowdedMaster struct {
 }
 
 var crowdedReplies = cannedWorker{
-	cmdInfo: "Name: HAProxy\nCurrConns: 1\nStopping: 1\n\n", cmdSessions: chatStream, "show map m": "\n",
-	cmdStat:     "# " + strings.Join(statColumns, ",") + "\nweb,a,1,0,UP,0,2\nweb,b,0,0,UP,0,2\n\n",
-	cmdState:    "1\n# " + strings.Join(stateColumns, " ") + "\nweb 1 a 10.0.0.1 0 1 1 0 0 80 0 3\nweb 2 b 10.0.0.2 0 1 1 0 0 80 0 3\n\n",
+	haproxyapi.CmdInfo: "Name: HAProxy\nCurrConns: 1\nStopping: 1\n\n", cmdSessions: chatStream, "show map m": "\n",
+	haproxyapi.CmdStat: "# " + strings.Join(statColumns, ",") + "\nweb,a,1,0,UP,0,2\nweb,b,0,0,UP,0,2\n\n",
+	haproxyapi.CmdState: "1\n# " + strings.Join(stateColumns,
+		" ") + "\nweb 1 a 10.0.0.1 0 1 1 0 0 80 0 3\nweb 2 b 10.0.0.2 0 1 1 0 0 80 0 3\n\n",
 	cmdBackends: "# pxname,cookie,stot,qcur,wredis,scur\nweb,SRV,9,0,0,1\n\n",
 }
 
-func (m *crowdedMaster) send(_ context.Context, command string, _ ...string) (string, error) {
+func (m *crowdedMaster) Send(_ context.Context, command string, _ ...string) (string, error) {
 	reply, hangs := m.reply(command)
 	switch {
 	case m.takeRefusal(command):
-		return "", errNotRunning
+		return "", haproxyapi.ErrNotRunning
 	case hangs:
 		<-m.end
-		return "", errNotRunning
-	case strings.HasSuffix(command, cmdStat):
+		return "", haproxyapi.ErrNotRunning
+	case strings.HasSuffix(command, haproxyapi.CmdStat):
 		select {
 		case <-time.After(50 * time.Millisecond): // as with 2,000 servers
 		case <-m.end:
@@ -68,7 +70,7 @@ func (m *crowdedMaster) reply(command string) (reply string, hangs bool) {
 	if hangs = pid <= newestPID+m.hung; hangs {
 		m.stuck++
 	}
-	if _, command, _ = strings.Cut(command, " "); command == cmdStat {
+	if _, command, _ = strings.Cut(command, " "); command == haproxyapi.CmdStat {
 		m.dumps++
 	}
 	return strings.NewReplacer(m.edits...).Replace(crowdedReplies[command]), hangs

@@ -11,6 +11,7 @@ import (
 
 	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A weighedBackend translates between HAProxy's counters and weights of one backend and [guard.Outliers].
@@ -90,7 +91,7 @@ func (b *weighedBackend) wantedInterval() time.Duration {
 }
 
 // query returns the command that reads the backend and its servers.
-func (b *weighedBackend) query() string { return fmt.Sprintf("%s %d 6 -1", cmdStat, b.id) }
+func (b *weighedBackend) query() string { return fmt.Sprintf("%s %d 6 -1", haproxyapi.CmdStat, b.id) }
 
 func (b *weighedBackend) decide(now time.Time, pid int, r *backendReading) {
 	var up []*weighedServer
@@ -248,7 +249,7 @@ type serverReading struct {
 // parseReadings reads the replies to [weighedBackend.query]. A backend that cannot be read is missing.
 func parseReadings(replies string) map[string]*backendReading {
 	readings := map[string]*backendReading{}
-	t := table{cmdStat, ',', trafficColumns}
+	t := table{haproxyapi.CmdStat, ',', trafficColumns}
 	var row statRow
 	for reply := range strings.SplitAfterSeq(replies, "\n\n") {
 		header, rows, err := t.split(reply)

@@ -10,6 +10,7 @@ import (
 
 	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 // An outlierKeeper reads HAProxy's counters, and sets the weights that [guard.Outliers] decides. It runs beside Sync, which tells it about
 // a file before the first command, and does not take its weights for drift. The file always has the hosts' own weights.
 type outlierKeeper struct {
-	runtime *runtimeAPI
+	runtime *haproxyapi.Client
 	wake    chan struct{}
 	// isStrict is [Settings].StrictProbation.
 	isStrict bool
@@ -42,7 +43,7 @@ type outlierKeeper struct {
 	changed   bool // for takeChanged
 }
 
-func newOutlierKeeper(runtime *runtimeAPI) *outlierKeeper {
+func newOutlierKeeper(runtime *haproxyapi.Client) *outlierKeeper {
 	return &outlierKeeper{runtime: runtime, wake: make(chan struct{}, 1), backends: map[string]*weighedBackend{}}
 }
 
@@ -57,10 +58,10 @@ func (k *outlierKeeper) run(ctx context.Context, log *slog.Logger) {
 		case <-time.After(time.Until(next)):
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), haproxyapi.CommandTimeout)
 	defer cancel()
 	err := k.poll(ctx, log, k.switchOff())
-	if err != nil && !errors.Is(err, errNotRunning) {
+	if err != nil && !errors.Is(err, haproxyapi.ErrNotRunning) {
 		log.Warn("failed to restore the weights of outliers; start lbsync again or reload HAProxy", "error", err)
 	}
 }
@@ -114,11 +115,11 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 	if len(queries) == 0 {
 		return nil
 	}
-	r, replies, err := k.runtime.open(ctx, queries...)
+	r, replies, err := k.runtime.Open(ctx, queries...)
 	if err != nil {
 		return err
 	}
-	defer r.disconnect()
+	defer r.Disconnect()
 	now := time.Now()
 	readings := parseReadings(replies)
 
@@ -131,13 +132,13 @@ func (k *outlierKeeper) poll(ctx context.Context, log *slog.Logger, queries []st
 			continue
 		}
 		b.rule.Standing = k.standings[name]
-		b.decide(now, r.pid, reading)
+		b.decide(now, r.PID, reading)
 		commands = append(commands, b.corrections(reading)...)
 		hasNewOutlier := b.noteSymptoms(log)
 		k.changed = k.changed || hasNewOutlier || b.hasChangedProbation()
 	}
 	if len(commands) > 0 {
-		_, err = r.send(ctx, commands[0], commands[1:]...)
+		_, err = r.Send(ctx, commands[0], commands[1:]...)
 	}
 	return err
 }

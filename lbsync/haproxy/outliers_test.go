@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -52,12 +53,12 @@ func newOutlierRig(t *testing.T, balancing config.Balancing, weight int) *outlie
 	}
 	r.liveRig = newPoolsRig(t, "timeout check 30s", balancing, r.values...)
 	r.driver.conf.OutlierDetection = true
-	r.driver.outliers.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+	r.driver.outliers.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
 		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
 			if r.isKilled.Load() {
 				return "", errors.New("killed")
 			}
-			return next.send(ctx, command, more...)
+			return next.Send(ctx, command, more...)
 		})
 	})
 	r.mustBring(t, r.values...)

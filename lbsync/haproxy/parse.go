@@ -9,16 +9,12 @@ import (
 	"strconv"
 	"strings"
 
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 
-const (
-	// generationVariable is the variable by which a worker tells which structure it has loaded.
-	generationVariable = "proc.rollcall_gen"
-	cmdGeneration      = "get var " + generationVariable
-)
-
-var generationLine = regexp.MustCompile(`(?m)^[ \t]*set-var ` + regexp.QuoteMeta(generationVariable) + ` str\(([0-9a-f]{16})\)[ \t]*$`)
+var generationLine = regexp.MustCompile(`(?m)^[ \t]*set-var ` + regexp.QuoteMeta(haproxyapi.GenerationVariable) +
+	` str\(([0-9a-f]{16})\)[ \t]*$`)
 
 // A parsedFile is a rendered file, split into the servers, which commands can change, and the structure, which is
 // everything else and needs a reload.

@@ -22,7 +22,7 @@ type simulation struct {
 	sent []string
 }
 
-func (s *simulation) send(_ context.Context, text string, _ ...string) (string, error) {
+func (s *simulation) Send(_ context.Context, text string, _ ...string) (string, error) {
 	s.sent = append(s.sent, text)
 	if text == cmdSessions {
 		return s.sessions(), nil
@@ -276,7 +276,7 @@ func TestPlanNeverEmptiesABackend(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, command := range sim.plan(parseFile([]byte(to)), cache).commands() {
-				_, _ = sim.send(t.Context(), command)
+				_, _ = sim.Send(t.Context(), command)
 				if !slices.ContainsFunc(slices.Collect(maps.Values(sim.servers)), (*runningServer).takesTraffic) {
 					t.Fatalf("no server after %q, from\n%sto\n%s", command, from, to)
 				}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rollcall/internal/test/testenv"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )
@@ -47,7 +48,7 @@ type lateCloser struct {
 	rig *liveRig
 }
 
-func (c lateCloser) send(ctx context.Context, command string, more ...string) (string, error) {
+func (c lateCloser) Send(ctx context.Context, command string, more ...string) (string, error) {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: c.rig.conf.MasterSocket})
 	if err != nil {
 		return "", err
@@ -56,7 +57,7 @@ func (c lateCloser) send(ctx context.Context, command string, more ...string) (s
 	_, _ = io.WriteString(conn, strings.Join(append([]string{command}, more...), "; ")+"\n")
 	reply, err := io.ReadAll(conn)
 	if err == nil {
-		_, err = readProcesses(ctx, c.rig.driver.master) // The master has finished its turn, and has a free connection.
+		_, err = haproxyapi.ReadProcesses(ctx, c.rig.driver.master) // The master has finished its turn, and has a free connection.
 	}
 	master := c.rig.daemon.PID
 	_ = unix.Kill(master, unix.SIGSTOP)
@@ -72,7 +73,7 @@ func TestCommandsToAnExitedWorker(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t)
 	r := newLiveRig(t, nil, "127.0.0.2:1")
-	pid, err := newestWorker(t.Context(), r.driver.master)
+	pid, err := haproxyapi.NewestWorker(t.Context(), r.driver.master)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,8 +88,8 @@ func TestCommandsToAnExitedWorker(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 600 { // Only some commands leak a connection, and fewer on a busy machine.
-		more := []string{cmdInfo}[:i%2]
-		if _, err := (workerSender{lateCloser{t, r}, pid}).send(t.Context(), cmdInfo, more...); err != nil {
+		more := []string{haproxyapi.CmdInfo}[:i%2]
+		if _, err := (haproxyapi.Worker{lateCloser{t, r}, pid}).Send(t.Context(), haproxyapi.CmdInfo, more...); err != nil {
 			t.Fatalf("command %d: %v", i, err)
 		}
 	}

@@ -8,12 +8,10 @@ import (
 	"strings"
 
 	"rollcall/internal/model/pool"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 const (
-	cmdInfo  = "show info"
-	cmdState = "show servers state"
-	cmdStat  = "show stat"
 	// cmdSessions lists all requests, also those that wait to try their server again.
 	cmdSessions = "show sess"
 )
@@ -130,21 +128,21 @@ func stateOf(maint, drain bool, weight int) pool.State {
 }
 
 // readWorker reads the state of a round's worker.
-func readWorker(ctx context.Context, r *round) (*runningWorker, error) {
-	worker := &runningWorker{pid: r.pid, generation: r.generation}
+func readWorker(ctx context.Context, r *haproxyapi.Round) (*runningWorker, error) {
+	worker := &runningWorker{pid: r.PID, generation: r.Generation}
 	return worker, worker.readServers(ctx, r)
 }
 
 // readServers reads the backends of a worker and their servers.
-func (worker *runningWorker) readServers(ctx context.Context, a commandSender) error {
-	stat, err := a.send(ctx, cmdStat)
+func (worker *runningWorker) readServers(ctx context.Context, a haproxyapi.Sender) error {
+	stat, err := a.Send(ctx, haproxyapi.CmdStat)
 	if err != nil {
 		return err
 	}
 	if err := worker.readStat(stat); err != nil {
 		return err
 	}
-	state, err := a.send(ctx, cmdState)
+	state, err := a.Send(ctx, haproxyapi.CmdState)
 	if err != nil {
 		return err
 	}
@@ -165,7 +163,7 @@ func (worker *runningWorker) readStat(reply string) error {
 	worker.backends = map[string]runningServers{}
 	var name string
 	var servers runningServers
-	return table{cmdStat, ',', statColumns}.read(reply, func(r *record) {
+	return table{haproxyapi.CmdStat, ',', statColumns}.read(reply, func(r *record) {
 		kind := r.text("type")
 		if kind != "1" && kind != "2" { // Neither a backend nor a server.
 			return
@@ -190,7 +188,7 @@ func (r *record) checkReason() string {
 			found = append(found, text)
 		}
 	}
-	return strings.Clone(shorten(strings.Join(found, ": ")))
+	return strings.Clone(haproxyapi.Shorten(strings.Join(found, ": ")))
 }
 
 func readStatServer(r *record, backend string) *runningServer {
@@ -225,10 +223,10 @@ func health(status string) string {
 func (worker *runningWorker) readState(reply string) error {
 	body, ok := strings.CutPrefix(reply, "1\n")
 	if !ok {
-		return &replyError{command: cmdState, reply: reply}
+		return &haproxyapi.ReplyError{Command: haproxyapi.CmdState, Reply: reply}
 	}
 	seen := 0
-	err := table{cmdState, ' ', stateColumns}.read(body, func(r *record) {
+	err := table{haproxyapi.CmdState, ' ', stateColumns}.read(body, func(r *record) {
 		servers, known := worker.backends[r.text("be_name")]
 		if !known {
 			return // A proxy of HAProxy's own.
@@ -245,7 +243,7 @@ func (worker *runningWorker) readState(reply string) error {
 		}
 	})
 	if err == nil && seen != worker.count() {
-		err = fmt.Errorf("%s: %d servers, but %d in show stat", cmdState, seen, worker.count())
+		err = fmt.Errorf("%s: %d servers, but %d in show stat", haproxyapi.CmdState, seen, worker.count())
 	}
 	return err
 }

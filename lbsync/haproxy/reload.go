@@ -15,10 +15,9 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/smallfile"
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 )
-
-var errNoWorker = errors.New("no new HAProxy worker started")
 
 // verifyTimeout is longer than HAProxy tries to bind an address that is taken, which is 2 s, with time to spare for a
 // busy machine.
@@ -100,11 +99,11 @@ func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {
 	if d.isStopping(ctx) {
 		return nil, errStopping
 	}
-	previousPID, err := reloadByMaster(ctx, d.conf.MasterSocket, masterTimeout+d.reloads.ExtraTime())
+	previousPID, err := haproxyapi.ReloadByMaster(ctx, d.conf.MasterSocket, haproxyapi.MasterTimeout+d.reloads.ExtraTime())
 	if err != nil {
 		return nil, err
 	}
-	return d.verifyGeneration(&runtimeAPI{master: d.master}, generation, previousPID), nil // The stats socket may be broken.
+	return d.verifyGeneration(&haproxyapi.Client{Master: d.master}, generation, previousPID), nil // The stats socket may be broken.
 }
 
 // verifyCommand records which worker runs before the reload command, and returns the check for a new one.
@@ -113,7 +112,7 @@ func (d *Driver) verifyCommand(ctx context.Context) lbsync.Verify {
 	if d.runtime == nil || err != nil || generation == "" {
 		return verifyNewWorker(d.conf.Config)
 	}
-	previousPID, _, _ := d.runtime.ask(ctx) // 0 if no worker answers: then any worker is new.
+	previousPID, _, _ := d.runtime.Ask(ctx) // 0 if no worker answers: then any worker is new.
 	return d.verifyGeneration(d.runtime, generation, previousPID)
 }
 
@@ -127,29 +126,31 @@ func (d *Driver) installedGeneration() (string, error) {
 }
 
 // verifyGeneration returns a function that waits for a new worker with the wanted generation. If want is empty, any new worker is enough.
-func (d *Driver) verifyGeneration(api *runtimeAPI, want string, previousPID int) lbsync.Verify {
+func (d *Driver) verifyGeneration(api *haproxyapi.Client, want string, previousPID int) lbsync.Verify {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, verifyTimeout+d.reloads.ExtraTime())
 		defer cancel()
 		for {
 			err := checkNewWorker(ctx, api, want, previousPID)
 			if err == nil {
-				d.beginHandover(previousPID)
+				if d.runtime != nil {
+					d.runtime.BeginHandover(previousPID)
+				}
 				return nil
 			}
-			if !sleep.For(ctx, masterInterval) {
-				return errors.Join(errNoWorker, err)
+			if !sleep.For(ctx, haproxyapi.PollInterval) {
+				return errors.Join(haproxyapi.ErrNoWorker, err)
 			}
 		}
 	}
 }
 
-func checkNewWorker(ctx context.Context, api *runtimeAPI, want string, previousPID int) error {
-	pid, reply, err := api.ask(ctx, cmdGeneration)
+func checkNewWorker(ctx context.Context, api *haproxyapi.Client, want string, previousPID int) error {
+	pid, reply, err := api.Ask(ctx, haproxyapi.CmdGeneration)
 	if err != nil {
 		return err
 	}
-	generation, err := parseGeneration(reply)
+	generation, err := haproxyapi.ParseGeneration(reply)
 	switch {
 	case err != nil:
 		return err
@@ -207,7 +208,7 @@ func verifyNewWorker(config string) lbsync.Verify {
 			return now.serves()
 		}
 		if !procs.Await(ctx, replaced) {
-			return errNoWorker
+			return haproxyapi.ErrNoWorker
 		}
 		return nil
 	}

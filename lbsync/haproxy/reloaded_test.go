@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -21,8 +22,8 @@ func TestReloadIsVerifiedAtItsSuccessor(t *testing.T) {
 		t.Fatal(err)
 	}
 	lbtest.Eventually(t, waitLimit, "the old workers exit", func() bool {
-		now, err := readProcesses(t.Context(), r.driver.master)
-		return err == nil && len(now.old) == 0
+		now, err := haproxyapi.ReadProcesses(t.Context(), r.driver.master)
+		return err == nil && len(now.Old) == 0
 	})
 	if err := verify(t.Context()); err != nil {
 		t.Error(err)
@@ -32,7 +33,7 @@ func TestReloadIsVerifiedAtItsSuccessor(t *testing.T) {
 // An interruptedMaster has no reply for its first commands, and these errors.
 type interruptedMaster []error
 
-func (m *interruptedMaster) send(context.Context, string, ...string) (reply string, err error) {
+func (m *interruptedMaster) Send(context.Context, string, ...string) (reply string, err error) {
 	if len(*m) == 0 {
 		return "#<PID> <type> <reloads> <uptime> <version>\n10 master 3 0d00h01m57s 2.6.12\n\n", nil
 	}
@@ -44,10 +45,11 @@ func (m *interruptedMaster) send(context.Context, string, ...string) (reply stri
 func TestReloadWaitsForAnInterruptedMaster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		if now, err := awaitMaster(t.Context(), &interruptedMaster{syscall.ECONNRESET, syscall.EPIPE, nil, errNotRunning}); err != nil || now.reloads != 3 {
+		if now, err := haproxyapi.AwaitMaster(t.Context(),
+			&interruptedMaster{syscall.ECONNRESET, syscall.EPIPE, nil, haproxyapi.ErrNotRunning}); err != nil || now.Reloads != 3 {
 			t.Errorf("got %+v, %v", now, err)
 		}
-		if _, err := awaitMaster(t.Context(), &interruptedMaster{syscall.EACCES}); err == nil {
+		if _, err := haproxyapi.AwaitMaster(t.Context(), &interruptedMaster{syscall.EACCES}); err == nil {
 			t.Error("it has waited for a permission")
 		}
 	})

@@ -1,6 +1,10 @@
 package haproxy
 
-import "slices"
+import (
+	"slices"
+
+	"rollcall/lbsync/internal/haproxyapi"
+)
 
 // An override has to be renewed between two failed checks, which are half a second apart. On a busy machine that is too short to read,
 // decide and then send. So a poll renews the previous decision in the same batch as its read.
@@ -32,7 +36,7 @@ func (k *healthKeeper) renewals(names []string) (all renewals) {
 	defer k.mu.Unlock()
 	for _, name := range names {
 		w := k.backends[name]
-		if w == nil || len(w.kept) == 0 || checkCommand(name) != nil {
+		if w == nil || len(w.kept) == 0 || haproxyapi.CheckCommand(name) != nil {
 			continue
 		}
 		limit := min(len(all)+maxRenewalsPerBackend, maxRenewals)

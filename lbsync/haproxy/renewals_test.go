@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // newLateRig has two hosts that fail open. The polls have stopped, so that HAProxy has taken out both.
@@ -26,7 +28,7 @@ func newLateRig(t *testing.T) (r *liveRig, a, b *checkedHost) {
 // pollOnce returns the overrides in each batch of a poll, such as "up up".
 func (r *liveRig) pollOnce(t *testing.T) (batches []string) {
 	t.Helper()
-	r.driver.health.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+	r.driver.health.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
 		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
 			var overrides []string
 			for _, one := range append([]string{command}, more...) {
@@ -35,7 +37,7 @@ func (r *liveRig) pollOnce(t *testing.T) (batches []string) {
 				}
 			}
 			batches = append(batches, strings.Join(overrides, " "))
-			return next.send(ctx, command, more...)
+			return next.Send(ctx, command, more...)
 		})
 	})
 	r.driver.health.poll(t.Context(), []string{"frontends"})

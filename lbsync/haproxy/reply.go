@@ -1,6 +1,10 @@
 package haproxy
 
-import "strings"
+import (
+	"strings"
+
+	"rollcall/lbsync/internal/haproxyapi"
+)
 
 // An expectation is the reply that means that a command has worked. Any other reply is a failure. The texts are the
 // same from HAProxy 2.4 to 3.4; TestReplies says where they come from.
@@ -21,7 +25,7 @@ const textHasConnections = "Server still has connections attached to it, cannot 
 // matches tells whether the whole reply is the expected one. No reply at all never matches: even an empty one ends with
 // a line feed.
 func (e expectation) matches(reply string) bool {
-	text, ok := line(reply)
+	text, ok := haproxyapi.Line(reply)
 	return ok && text == string(e)
 }
 
@@ -31,7 +35,7 @@ func hasConnections(reply string) bool { return expectation(textHasConnections).
 // cannotAdd tells whether add server was refused for a reason that holds for all servers of the backend until HAProxy
 // loads another configuration.
 func cannotAdd(reply string) bool {
-	text, _ := line(reply)
+	text, _ := haproxyapi.Line(reply)
 	switch {
 	case text == "Backend must use a dynamic load balancing to support dynamic servers.",
 		// HAProxy 2.4.
@@ -44,27 +48,4 @@ func cannotAdd(reply string) bool {
 		return true
 	}
 	return false
-}
-
-// line returns the text of a reply that has at most one line. The text ends with one line feed, or with two if it has
-// its own.
-func line(reply string) (string, bool) {
-	text, ok := strings.CutSuffix(reply, "\n")
-	text = strings.TrimSuffix(text, "\n")
-	return text, ok && !strings.Contains(text, "\n")
-}
-
-// parseGeneration reads the reply to get var: "proc.rollcall_gen: type=str value=<0123456789abcdef>". It returns "" for
-// a process without the variable, or with one of another type.
-func parseGeneration(reply string) (string, error) {
-	text, ok := line(reply)
-	if value, found := strings.CutPrefix(text, generationVariable+": type=str value=<"); ok && found {
-		if generation, found := strings.CutSuffix(value, ">"); found {
-			return generation, nil
-		}
-	}
-	if ok && (text == "Variable not found." || text == generationVariable+": undefined") {
-		return "", nil
-	}
-	return "", &replyError{command: cmdGeneration, reply: reply}
 }

@@ -3,6 +3,8 @@ package haproxy
 import (
 	"strings"
 	"testing"
+
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // TestReplies holds answers as versions of HAProxy give them: 2.6.12, 3.0.11, 3.2.26 and 3.4.7 were asked. Source:
@@ -72,12 +74,12 @@ func TestMarker(t *testing.T) {
 		"proc.rollcall_gen: type=str value=<0123456789abcdef>\n\n": "0123456789abcdef", // 3.0 to 3.4
 		"Variable not found.\n\n":                                  "",
 	} {
-		if got, err := parseGeneration(reply); got != want || err != nil {
+		if got, err := haproxyapi.ParseGeneration(reply); got != want || err != nil {
 			t.Errorf("%q: %q %v", reply, got, err)
 		}
 	}
 	for _, reply := range []string{"", "\n", "proc.rollcall_gen: type=str value=<0123", "proc.other: type=str value=<1>\n"} {
-		if got, err := parseGeneration(reply); err == nil {
+		if got, err := haproxyapi.ParseGeneration(reply); err == nil {
 			t.Errorf("%q: %q", reply, got)
 		}
 	}
@@ -90,7 +92,6 @@ func FuzzReply(f *testing.F) {
 	f.Add("Server deleted.\n")
 	f.Add("1\n# be_id be_name srv_id srv_name\n3 a 5\n\n")
 	f.Add("# pxname,svname,\na,BACKEND,\n\n")
-	f.Add(procs26)
 	f.Fuzz(func(t *testing.T, reply string) {
 		text := strings.TrimRight(reply, "\n")
 		for want, known := range map[expectation]string{replyEmpty: "", replyRegistered: "New server registered.", replyDeleted: "Server deleted."} {
@@ -98,14 +99,6 @@ func FuzzReply(f *testing.F) {
 				t.Errorf("%q is taken for a success", reply)
 			}
 		}
-		if marker, err := parseGeneration(reply); err == nil && marker != "" && !strings.Contains(reply, "<"+marker+">") {
-			t.Errorf("%q has the marker %q", reply, marker)
-		}
-		if parseReload(reply) == nil && text != "" && strings.TrimSpace(text) != "" && !strings.HasPrefix(reply, "Success=1") {
-			t.Errorf("%q is taken for a reload", reply)
-		}
-		_, _ = parsePID(reply)
-		_, _ = parseProcesses(reply)
 		var worker runningWorker
 		if worker.readStat(reply) == nil {
 			_ = worker.readState(reply)

@@ -3,6 +3,8 @@ package haproxy
 import (
 	"context"
 	"strings"
+
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // HAProxy keeps a lowered weight for ever, so an lbsync that is killed would leave a host without its traffic. An outlier therefore has a
@@ -23,7 +25,7 @@ func isReserve(name string) bool {
 }
 
 // addReserves gives a reserve to each outlier of a worker that lacks one. If HAProxy refuses that, the next Sync tries again.
-func (d *Driver) addReserves(ctx context.Context, a commandSender, want *parsedFile, worker *runningWorker) {
+func (d *Driver) addReserves(ctx context.Context, a haproxyapi.Sender, want *parsedFile, worker *runningWorker) {
 	for _, b := range want.backends {
 		running := worker.backends[b.name]
 		for _, line := range d.outliers.outliers(b.name) {
@@ -41,7 +43,7 @@ func (d *Driver) addReserves(ctx context.Context, a commandSender, want *parsedF
 				commands = append(commands, "enable dynamic-cookie backend "+b.name)
 			}
 			commands = append(commands, setState(at, "drain"), setHealth(at, "down"), setState(at, "ready"))
-			_, _ = a.send(ctx, commands[0], commands[1:]...)
+			_, _ = a.Send(ctx, commands[0], commands[1:]...)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,48 +13,50 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/iotest"
 	"testing/synctest"
 	"time"
 
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 )
 
 type testConnection struct {
-	commandSender
+	haproxyapi.Sender
 	onClose func()
 }
 
-func (c testConnection) close() { c.onClose() }
+func (c testConnection) Close() { c.onClose() }
 
 // runtimeOf returns an API whose stats socket is a simulation.
-func runtimeOf(worker commandSender) *runtimeAPI {
-	return &runtimeAPI{stats: func() connection { return testConnection{oneByOne(worker), func() {}} }}
+func runtimeOf(worker haproxyapi.Sender) *haproxyapi.Client {
+	return &haproxyapi.Client{Stats: func() haproxyapi.Connection { return testConnection{oneByOne(worker), func() {}} }}
 }
 
-// send sends commands as an operator would.
-func (api *runtimeAPI) send(ctx context.Context, command string, more ...string) (string, error) {
-	_, replies, err := api.ask(ctx, append([]string{command}, more...)...)
-	return replies, err
+// asOperator sends commands as an operator would.
+func asOperator(api *haproxyapi.Client) haproxyapi.Sender {
+	return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+		_, replies, err := api.Ask(ctx, append([]string{command}, more...)...)
+		return replies, err
+	})
 }
 
 // through returns an API whose connections to the stats socket are wrapped.
-func (api *runtimeAPI) through(wrap func(next commandSender) commandSender) *runtimeAPI {
-	return &runtimeAPI{master: api.master, stats: func() connection {
-		conn := api.stats()
-		return testConnection{wrap(conn), conn.close}
+func through(api *haproxyapi.Client, wrap func(next haproxyapi.Sender) haproxyapi.Sender) *haproxyapi.Client {
+	return &haproxyapi.Client{Master: api.Master, Stats: func() haproxyapi.Connection {
+		conn := api.Stats()
+		return testConnection{wrap(conn), conn.Close}
 	}}
 }
 
 // oneByOne splits batches.
-func oneByOne(next commandSender) commandSender {
+func oneByOne(next haproxyapi.Sender) haproxyapi.Sender {
 	return senderFunc(func(ctx context.Context, first string, more ...string) (string, error) {
 		var replies strings.Builder
 		for _, command := range append([]string{first}, more...) {
-			reply, err := next.send(ctx, command)
+			reply, err := next.Send(ctx, command)
 			if err != nil {
 				return "", err
 			}
@@ -65,7 +68,7 @@ func oneByOne(next commandSender) commandSender {
 
 func (r *liveRig) readWorker(t *testing.T) (worker *runningWorker, err error) {
 	t.Helper()
-	err = r.driver.runtime.run(t.Context(), func(one *round) error {
+	err = r.driver.runtime.Run(t.Context(), func(one *haproxyapi.Round) error {
 		worker, err = readWorker(t.Context(), one)
 		return err
 	})
@@ -75,13 +78,13 @@ func (r *liveRig) readWorker(t *testing.T) (worker *runningWorker, err error) {
 // reloadAsOperator reloads behind the driver's back, and returns when only the new worker accepts clients.
 func (r *liveRig) reloadAsOperator(t *testing.T) {
 	t.Helper()
-	previous, err := reloadByMaster(t.Context(), r.conf.MasterSocket, masterTimeout)
+	previous, err := haproxyapi.ReloadByMaster(t.Context(), r.conf.MasterSocket, haproxyapi.MasterTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	lbtest.Eventually(t, waitLimit, "the previous worker stops", func() bool {
-		info, _ := workerSender{r.driver.master, previous}.send(t.Context(), cmdInfo)
-		return strings.Contains(info, infoStopping) || syscall.Kill(previous, 0) != nil
+		info, _ := haproxyapi.Worker{r.driver.master, previous}.Send(t.Context(), haproxyapi.CmdInfo)
+		return strings.Contains(info, haproxyapi.InfoStopping) || syscall.Kill(previous, 0) != nil
 	})
 	if r.afterReload != nil {
 		r.afterReload()
@@ -91,32 +94,32 @@ func (r *liveRig) reloadAsOperator(t *testing.T) {
 func (r *liveRig) awaitOneWorker(t *testing.T) {
 	t.Helper()
 	lbtest.Eventually(t, 5*time.Second, "the old workers exit before their idle timeout", func() bool {
-		now, err := readProcesses(t.Context(), r.driver.master)
-		return err == nil && len(now.workers)+len(now.old) == 1
+		now, err := haproxyapi.ReadProcesses(t.Context(), r.driver.master)
+		return err == nil && len(now.Workers)+len(now.Old) == 1
 	})
 }
 
 // atEveryGap calls try with an API that reloads before its first command, then before its second, and so on.
-func (r *liveRig) atEveryGap(t *testing.T, try func(api *runtimeAPI, gap int)) {
+func (r *liveRig) atEveryGap(t *testing.T, try func(api *haproxyapi.Client, gap int)) {
 	t.Helper()
 	plain := r.driver.runtime
 	for gap := 0; ; gap++ {
 		sent := 0
-		count := func(next commandSender) commandSender {
+		count := func(next haproxyapi.Sender) haproxyapi.Sender {
 			return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
-				if command == cmdProcesses { // A reload after it is the harder case.
-					return next.send(ctx, command)
+				if command == haproxyapi.CmdProcesses { // A reload after it is the harder case.
+					return next.Send(ctx, command)
 				}
 				if sent == gap {
 					r.reloadAsOperator(t) //nolint:contextcheck // The command's deadline is not the operator's.
 				}
 				sent++
-				return next.send(ctx, command, more...)
+				return next.Send(ctx, command, more...)
 			})
 		}
-		api := plain.through(func(next commandSender) commandSender { return oneByOne(count(next)) })
-		if plain.stats == nil {
-			api = &runtimeAPI{master: count(plain.master)}
+		api := through(plain, func(next haproxyapi.Sender) haproxyapi.Sender { return oneByOne(count(next)) })
+		if plain.Stats == nil {
+			api = &haproxyapi.Client{Master: count(plain.Master)}
 		}
 		try(api, gap)
 		r.awaitOneWorker(t)
@@ -148,17 +151,17 @@ func TestReloadAtEveryGapOfASync(t *testing.T) {
 			file := readFile(t, r.config)
 			plain := r.driver.runtime
 			if way == "master" {
-				r.driver.runtime = &runtimeAPI{master: r.visiting(t, r.driver.master, func(string) {})}
+				r.driver.runtime = &haproxyapi.Client{Master: r.visiting(t, r.driver.master, func(string) {})}
 			} else {
 				r.visitAfterEachCommand(t, func(string) {})
 			}
-			r.atEveryGap(t, func(api *runtimeAPI, gap int) {
+			r.atEveryGap(t, func(api *haproxyapi.Client, gap int) {
 				r.driver.runtime = plain
 				r.mustBring(t, old.addr)
 				r.driver.runtime = api
 				r.mustBring(t, young.addr)
 				r.wantVisits(t, young)
-				if pid, _, _ := plain.ask(t.Context()); pid != r.driver.servingPID {
+				if pid, _, _ := plain.Ask(t.Context()); pid != r.driver.servingPID {
 					t.Errorf("gap %d: the result is that of a replaced worker", gap)
 				}
 				writeFile(t, r.config, file)
@@ -174,7 +177,7 @@ func TestReloadAtEveryGapOfAPlan(t *testing.T) {
 	r := newPoolsRig(t, "", config.Balancing{})
 	file := r.render(t, newCheckedHost(t, "127.0.0.2", "a").addr)
 	plain := r.driver.runtime
-	r.atEveryGap(t, func(api *runtimeAPI, gap int) {
+	r.atEveryGap(t, func(api *haproxyapi.Client, gap int) {
 		r.driver.runtime = plain
 		if _, err := r.driver.Sync(t.Context(), file); err != nil {
 			t.Fatal(err)
@@ -210,7 +213,7 @@ func TestReloadAtEveryGapOfARouteChange(t *testing.T) {
 	table := make(route.Table, 1)
 	table[0].Name = "127.0.0.1"
 	table[0].To = route.To("green")
-	r.atEveryGap(t, func(api *runtimeAPI, gap int) {
+	r.atEveryGap(t, func(api *haproxyapi.Client, gap int) {
 		r.wantVisits(t, blue)
 		routes.runtime = api
 		routes.Backends(t.Context())
@@ -230,7 +233,7 @@ func TestReloadAtEveryGapOfAHealthPoll(t *testing.T) {
 	r := newPoolsRig(t, "default-server inter 50ms fall 1000", config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/healthz"}}, host.addr)
 	r.mustBring(t, host.addr)
 	r.afterReload = func() { r.awaitHealth(t) }
-	r.atEveryGap(t, func(api *runtimeAPI, _ int) {
+	r.atEveryGap(t, func(api *haproxyapi.Client, _ int) {
 		r.reloadAsOperator(t)
 		r.driver.health.runtime = api
 		r.driver.health.poll(t.Context(), []string{"frontends"})
@@ -243,16 +246,17 @@ func TestReloadInEveryRound(t *testing.T) {
 	t.Parallel()
 	host := newCheckedHost(t, "127.0.0.2", "host")
 	r := newPoolsRig(t, "", config.Balancing{}, host.addr)
-	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
+	r.driver.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
 		return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
-			if command == cmdStat {
+			if command == haproxyapi.CmdStat {
 				r.reloadAsOperator(t) //nolint:contextcheck // The command's deadline is not the operator's.
 			}
-			return next.send(ctx, command, more...)
+			return next.Send(ctx, command, more...)
 		})
 	})
 	result, err := r.driver.Sync(t.Context(), r.render(t, host.addr))
-	if !errors.Is(err, errReplaced) || result.Servers != nil || r.driver.lastSeen.worker != nil || r.reloads(t) != maxRounds {
+	if !errors.Is(err, haproxyapi.ErrReplaced) || result.Servers != nil || r.driver.lastSeen.worker != nil ||
+		r.reloads(t) != haproxyapi.MaxRounds {
 		t.Errorf("%+v, %v after %d reloads", result, err, r.reloads(t))
 	}
 	r.awaitOneWorker(t)
@@ -268,7 +272,7 @@ func TestStrictStatsSettings(t *testing.T) {
 	r.reloadAsOperator(t)
 	r.mustBring(t, old.addr)
 	rounds := 0
-	err := r.driver.runtime.run(t.Context(), func(one *round) error {
+	err := r.driver.runtime.Run(t.Context(), func(one *haproxyapi.Round) error {
 		rounds++
 		time.Sleep(500 * time.Millisecond)
 		_, err := readWorker(t.Context(), one)
@@ -289,13 +293,13 @@ func TestStrictStatsSettings(t *testing.T) {
 	visits.Check(t)
 }
 
-func (r *liveRig) openRound(t *testing.T) *round {
+func (r *liveRig) openRound(t *testing.T) *haproxyapi.Round {
 	t.Helper()
-	one, _, err := r.driver.runtime.open(t.Context())
+	one, _, err := r.driver.runtime.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(one.disconnect)
+	t.Cleanup(one.Disconnect)
 	return one
 }
 
@@ -311,20 +315,20 @@ func TestRoundAfterATimeout(t *testing.T) {
 	t.Parallel()
 	r := newLiveRig(t, nil, "127.0.0.2:1")
 	one := r.openRound(t)
-	signal(t, one.pid, syscall.SIGSTOP)
+	signal(t, one.PID, syscall.SIGSTOP)
 	lbtest.Eventually(t, waitLimit, "a command times out", func() bool {
 		brief, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err := one.send(brief, cmdStat)
+		_, err := one.Send(brief, haproxyapi.CmdStat)
 		return errors.Is(err, os.ErrDeadlineExceeded)
 	})
-	signal(t, one.pid, syscall.SIGCONT)
-	if reply, err := one.send(t.Context(), cmdBackendNames); !strings.HasPrefix(reply, "# name\n") {
+	signal(t, one.PID, syscall.SIGCONT)
+	if reply, err := one.Send(t.Context(), cmdBackendNames); !strings.HasPrefix(reply, "# name\n") {
 		t.Errorf("got %q, %v", reply, err)
 	}
-	one.disconnect()
+	one.Disconnect()
 	r.reloadAsOperator(t)
-	if reply, err := one.send(t.Context(), cmdBackendNames); !errors.Is(err, errReplaced) {
+	if reply, err := one.Send(t.Context(), cmdBackendNames); !errors.Is(err, haproxyapi.ErrReplaced) {
 		t.Errorf("after a reload: %q, %v", reply, err)
 	}
 }
@@ -341,8 +345,8 @@ func TestSoftStopWithoutSuccessor(t *testing.T) {
 	client := r.openRound(t)
 	signal(t, r.daemon.PID, syscall.SIGUSR1)
 	lbtest.Eventually(t, waitLimit, "the worker is stopping", func() bool {
-		info, _ := client.send(t.Context(), cmdInfo)
-		return strings.Contains(info, infoStopping)
+		info, _ := client.Send(t.Context(), haproxyapi.CmdInfo)
+		return strings.Contains(info, haproxyapi.InfoStopping)
 	})
 	if err := verify(t.Context()); err != nil {
 		t.Error(err)
@@ -369,24 +373,24 @@ func TestSoftStopWithGrace(t *testing.T) {
 	witness := r.openRound(t)
 	signal(t, r.daemon.PID, syscall.SIGUSR1)
 	lbtest.Eventually(t, waitLimit, "the worker is stopping", func() bool {
-		info, _ := witness.send(t.Context(), cmdInfo)
-		return strings.Contains(info, infoStopping)
+		info, _ := witness.Send(t.Context(), haproxyapi.CmdInfo)
+		return strings.Contains(info, haproxyapi.InfoStopping)
 	})
 	r.bring(t, young.addr)
 	r.wantVisits(t, young)
-	withoutMaster := &runtimeAPI{stats: r.driver.runtime.stats}
-	if err := withoutMaster.run(t.Context(), func(*round) error { return nil }); err != nil {
+	withoutMaster := &haproxyapi.Client{Stats: r.driver.runtime.Stats}
+	if err := withoutMaster.Run(t.Context(), func(*haproxyapi.Round) error { return nil }); err != nil {
 		t.Errorf("a round without the master's socket: %v", err)
 	}
 
 	inGrace := r.openRound(t)
 	r.reloadAsOperator(t)
-	if err := inGrace.finish(t.Context(), nil); !errors.Is(err, errReplaced) {
+	if err := inGrace.Finish(t.Context(), nil); !errors.Is(err, haproxyapi.ErrReplaced) {
 		t.Errorf("a round across the reload: %v", err)
 	}
 	for range 10 {
-		if pid, _, err := r.driver.runtime.ask(t.Context()); err != nil || pid == witness.pid {
-			t.Fatalf("after the reload of worker %d: got %d, %v", witness.pid, pid, err)
+		if pid, _, err := r.driver.runtime.Ask(t.Context()); err != nil || pid == witness.PID {
+			t.Fatalf("after the reload of worker %d: got %d, %v", witness.PID, pid, err)
 		}
 	}
 }
@@ -399,7 +403,7 @@ func TestRelayPassesPlainCommands(t *testing.T) {
 	relay := lbtest.NewRelay(t, path, r.conf.RuntimeSocket)
 	texts := []string{"show info\n", "show info", "show info <<\npayload\n\n"}
 	for _, text := range texts {
-		conn, err := socket{path: path}.dial()
+		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path, Net: "unix"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -407,7 +411,7 @@ func TestRelayPassesPlainCommands(t *testing.T) {
 		_ = conn.CloseWrite()
 		reply, err := io.ReadAll(conn)
 		conn.Close()
-		if strings.HasSuffix(text, "\n") && !strings.Contains(string(reply), infoStart) {
+		if strings.HasSuffix(text, "\n") && !strings.Contains(string(reply), "Name: HAProxy\n") {
 			t.Errorf("%q: got %q, %v", text, reply, err)
 		}
 	}
@@ -429,7 +433,7 @@ func TestReloadWithoutAMasterDuringASync(t *testing.T) {
 	witness := r.openRound(t)
 	reload := sync.OnceFunc(func() {
 		lbtest.Start(t, program, "-f", r.config, "-sf", strconv.Itoa(first.PID))
-		lbtest.Eventually(t, waitLimit, "the first process stops", func() bool { return witness.checkServing(t.Context()) != nil })
+		lbtest.Eventually(t, waitLimit, "the first process stops", func() bool { return witness.CheckServing(t.Context()) != nil })
 	})
 	r.visitAfterEachCommand(t, func(string) { reload() })
 	r.mustBring(t, young.addr)
@@ -439,49 +443,30 @@ func TestReloadWithoutAMasterDuringASync(t *testing.T) {
 func TestBatchThatFillsBothBuffers(t *testing.T) {
 	t.Parallel()
 	one := newLiveRig(t, nil, "127.0.0.2:1").openRound(t)
-	commands := slices.Repeat([]string{cmdInfo + strings.Repeat(" ", 1000)}, 1000)
-	replies, err := one.send(t.Context(), commands[0], commands[1:]...)
-	if n := strings.Count(replies, infoStart); n != len(commands) {
+	commands := slices.Repeat([]string{haproxyapi.CmdInfo + strings.Repeat(" ", 1000)}, 1000)
+	replies, err := one.Send(t.Context(), commands[0], commands[1:]...)
+	if n := strings.Count(replies, "Name: HAProxy\n"); n != len(commands) {
 		t.Errorf("%d replies, %v", n, err)
-	}
-}
-
-func TestReadReplies(t *testing.T) {
-	for text, want := range map[string]string{ // Empty is an error.
-		"\n> \n> Server deleted.\n> ":       "\nServer deleted.\n",
-		"refused\n\n> a > b\n\n> \n> ":      "a > b\n\n\n",
-		"\n> # a,b\n1,\"x\n> y\"\n\n> \n> ": "# a,b\n1,\"x\n> y\"\n\n\n",
-		"\n> \n> half\n":                    "",
-		"Unknown command\n\n":               "",
-	} {
-		for _, conn := range []io.Reader{strings.NewReader(text), iotest.OneByteReader(strings.NewReader(text))} {
-			if got, err := readReplies(conn, 1, 2); got != want || (err != nil) != (want == "") {
-				t.Errorf("%q: got %q, %v", text, got, err)
-			}
-		}
-	}
-	if got, err := readReplies(strings.NewReader("a\n> b\n\n> "), 0, 1); err == nil {
-		t.Errorf("a prompt too many: got %q", got)
 	}
 }
 
 // After lbsync's reload, the previous worker answers at the stats socket for a while, and does not say that it is stopping.
 func TestRoundSkipsThePreviousWorker(t *testing.T) {
 	t.Parallel()
-	for delay, wantPID := range map[time.Duration]int{0: 2, handoverTimeout / 2: 2, time.Hour: 1} {
+	for delay, wantPID := range map[time.Duration]int{0: 2, haproxyapi.HandoverTimeout / 2: 2, time.Hour: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			d := &Driver{runtime: runtimeOf(senderFunc(func(ctx context.Context, command string, _ ...string) (string, error) {
 				if time.Since(began) < delay {
-					return (&simulatedWorker{pid: 1}).send(ctx, command)
+					return (&simulatedWorker{pid: 1}).Send(ctx, command)
 				}
-				return (&simulatedWorker{pid: 2}).send(ctx, command)
+				return (&simulatedWorker{pid: 2}).Send(ctx, command)
 			}))}
 			if err := d.verifyGeneration(runtimeOf(&simulatedWorker{pid: 2}), "", 1)(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			pid, _, err := d.runtime.ask(t.Context())
-			if err != nil || pid != wantPID || time.Since(began) != min(delay, handoverTimeout) {
+			pid, _, err := d.runtime.Ask(t.Context())
+			if err != nil || pid != wantPID || time.Since(began) != min(delay, haproxyapi.HandoverTimeout) {
 				t.Errorf("it answers for %v: got %d, %v after %v", delay, pid, err, time.Since(began))
 			}
 		})
@@ -496,7 +481,7 @@ func TestFrequentPollsNoticeAReload(t *testing.T) {
 		d.Restarted(t.Context())
 		worker.pid++
 		for began := time.Now(); !d.Restarted(t.Context()); time.Sleep(time.Millisecond) {
-			if time.Since(began) > freshOpening {
+			if time.Since(began) > haproxyapi.FreshOpening {
 				t.Fatal("the reload is not noticed")
 			}
 		}

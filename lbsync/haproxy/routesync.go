@@ -11,6 +11,7 @@ import (
 
 	"rollcall/internal/model/route"
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
 )
@@ -26,8 +27,8 @@ const (
 // A routeMap is the [lbsync.RouteMap] of one HAProxy. It changes single entries, so a bad or lost command costs one route and never the map.
 type routeMap struct {
 	path        string
-	runtime     *runtimeAPI
-	master      commandSender
+	runtime     *haproxyapi.Client
+	master      haproxyapi.Sender
 	old         *oldWatch
 	operators   func(written []string) []*haproxyconf.Section // see [Driver.operatorSections]
 	loading     func() loading
@@ -49,7 +50,7 @@ type routeMap struct {
 type workerMap struct {
 	values map[string]string // by key; nil: not read yet
 	// sender identifies the old worker whose map was read, because process ids can be reused.
-	sender commandSender
+	sender haproxyapi.Sender
 }
 
 // A mapChange gives a key a value, or with an empty one deletes it.
@@ -64,7 +65,7 @@ func (m *routeMap) Path() string { return m.path }
 
 // Backends implements [lbsync.RouteMap].
 func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew bool) {
-	pid, err := m.runtime.pollPID(ctx, m.pid)
+	pid, err := m.runtime.PollPID(ctx, m.pid)
 	if err != nil {
 		m.forgetWorkers()
 		return m.backends, false
@@ -72,7 +73,7 @@ func (m *routeMap) Backends(ctx context.Context) (names map[string]bool, isNew b
 	if pid == m.pid && !m.rereadBackends {
 		return m.backends, m.old.changed.Swap(false)
 	}
-	pid, listing, err := m.runtime.ask(ctx, cmdBackendNames)
+	pid, listing, err := m.runtime.Ask(ctx, cmdBackendNames)
 	if err != nil {
 		return m.backends, false
 	}
@@ -122,11 +123,11 @@ func (m *routeMap) Succeed(previous lbsync.RouteMap) {
 
 // Sync implements [lbsync.RouteMap].
 func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Name, reread bool) (isBehind func(route.Name) bool, err error) {
-	err = m.runtime.run(ctx, func(r *round) error {
+	err = m.runtime.Run(ctx, func(r *haproxyapi.Round) error {
 		if err := m.syncServing(ctx, r, table, asked, reread); err != nil {
 			return err
 		}
-		if r.pid != m.pid { // The table was made for the backends of another worker. The next call of Backends leads to a new one.
+		if r.PID != m.pid { // The table was made for the backends of another worker. The next call of Backends leads to a new one.
 			m.rereadBackends = true
 			isBehind = func(route.Name) bool { return true }
 			return nil
@@ -134,7 +135,7 @@ func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Na
 		isBehind = m.syncOld(ctx, table)
 		return nil
 	})
-	if errors.Is(err, errNotRunning) {
+	if errors.Is(err, haproxyapi.ErrNotRunning) {
 		m.forgetWorkers()
 	}
 	if err != nil {
@@ -144,8 +145,8 @@ func (m *routeMap) Sync(ctx context.Context, table route.Table, asked []route.Na
 }
 
 // syncServing changes the map of a round's worker.
-func (m *routeMap) syncServing(ctx context.Context, r *round, table route.Table, asked []route.Name, reread bool) error {
-	serving := m.worker(r.pid)
+func (m *routeMap) syncServing(ctx context.Context, r *haproxyapi.Round, table route.Table, asked []route.Name, reread bool) error {
+	serving := m.worker(r.PID)
 	if reread || len(asked) > maxLookups {
 		serving.values = nil
 		m.rereadBackends = true
@@ -173,7 +174,7 @@ func (m *routeMap) worker(pid int) *workerMap {
 }
 
 // changesFor returns what a worker's map lacks of a table.
-func (m *routeMap) changesFor(ctx context.Context, to commandSender, w *workerMap, table route.Table) (changes []mapChange, err error) {
+func (m *routeMap) changesFor(ctx context.Context, to haproxyapi.Sender, w *workerMap, table route.Table) (changes []mapChange, err error) {
 	if w.values == nil {
 		if w.values, err = readMap(ctx, to, m.path); err != nil {
 			return nil, err
@@ -183,7 +184,7 @@ func (m *routeMap) changesFor(ctx context.Context, to commandSender, w *workerMa
 }
 
 // change sends changes and reads them back.
-func (m *routeMap) change(ctx context.Context, to commandSender, w *workerMap, changes []mapChange) error {
+func (m *routeMap) change(ctx context.Context, to haproxyapi.Sender, w *workerMap, changes []mapChange) error {
 	err := m.send(ctx, to, changes)
 	if err == nil {
 		err = m.readBack(ctx, to, w, changes)
@@ -223,7 +224,7 @@ func mapChanges(values map[string]string, table route.Table) (changes []mapChang
 }
 
 // send sends the commands for changes, many at a time. What they have done is read back, so their replies do not matter.
-func (m *routeMap) send(ctx context.Context, to commandSender, changes []mapChange) error {
+func (m *routeMap) send(ctx context.Context, to haproxyapi.Sender, changes []mapChange) error {
 	var batch []string
 	size := 0
 	for i, c := range changes {
@@ -237,7 +238,7 @@ func (m *routeMap) send(ctx context.Context, to commandSender, changes []mapChan
 		if batch, size = append(batch, command), size+len(command); size < maxBatch && i < len(changes)-1 {
 			continue
 		}
-		if _, err := to.send(ctx, batch[0], batch[1:]...); err != nil {
+		if _, err := to.Send(ctx, batch[0], batch[1:]...); err != nil {
 			return err
 		}
 		batch, size = nil, 0
@@ -246,7 +247,7 @@ func (m *routeMap) send(ctx context.Context, to commandSender, changes []mapChan
 }
 
 // readBack updates what is known of a worker's map, and fails unless it has the changes.
-func (m *routeMap) readBack(ctx context.Context, to commandSender, w *workerMap, changes []mapChange) (err error) {
+func (m *routeMap) readBack(ctx context.Context, to haproxyapi.Sender, w *workerMap, changes []mapChange) (err error) {
 	if len(changes) > maxLookups {
 		if w.values, err = readMap(ctx, to, m.path); err != nil {
 			return err
@@ -268,15 +269,15 @@ func (m *routeMap) readBack(ctx context.Context, to commandSender, w *workerMap,
 var lookupResult = regexp.MustCompile(`^type=beg, .*\bfound=(?:no|yes, .*\bkey="([^"]*)", value="([^"]*)")`)
 
 // lookUp has HAProxy match a key as it does for a request, and records the result in values.
-func (m *routeMap) lookUp(ctx context.Context, to commandSender, key string, values map[string]string) error {
+func (m *routeMap) lookUp(ctx context.Context, to haproxyapi.Sender, key string, values map[string]string) error {
 	command := fmt.Sprintf("get map %s %s", m.path, key)
-	reply, err := to.send(ctx, command)
+	reply, err := to.Send(ctx, command)
 	if err != nil {
 		return err
 	}
 	switch found := lookupResult.FindStringSubmatch(reply); {
 	case found == nil:
-		return &replyError{command, reply}
+		return &haproxyapi.ReplyError{command, reply}
 	case found[1] == key:
 		values[key] = found[2]
 	default:
@@ -286,16 +287,16 @@ func (m *routeMap) lookUp(ctx context.Context, to commandSender, key string, val
 }
 
 // readMap returns a worker's whole map. It leaves out keys that no command can name; only a person can have added them.
-func readMap(ctx context.Context, to commandSender, path string) (map[string]string, error) {
+func readMap(ctx context.Context, to haproxyapi.Sender, path string) (map[string]string, error) {
 	command := "show map " + path
-	reply, err := to.send(ctx, command)
+	reply, err := to.Send(ctx, command)
 	switch {
 	case err != nil:
 		return nil, err
 	case strings.HasPrefix(reply, "Unknown map identifier"):
 		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/route-rules.md", path)
 	case reply != "\n" && (!strings.HasPrefix(reply, "0x") || !strings.HasSuffix(reply, "\n\n")):
-		return nil, &replyError{command, reply}
+		return nil, &haproxyapi.ReplyError{command, reply}
 	}
 	values := make(map[string]string, strings.Count(reply, "\n"))
 	for row := range strings.Lines(reply) {

@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/base/stall"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/live"
 )
 
@@ -39,7 +40,7 @@ func (d *Driver) saveStates(ctx context.Context) (cleanUp func()) {
 		return cleanUp
 	}
 	states, readErr := d.readStates(ctx)
-	if errors.Is(readErr, errNotRunning) {
+	if errors.Is(readErr, haproxyapi.ErrNotRunning) {
 		return cleanUp
 	}
 	for path, backends := range files {
@@ -85,12 +86,12 @@ func (d *Driver) readStates(ctx context.Context) (string, error) {
 		return "", errors.New("set runtime_socket in lbsync.yaml")
 	}
 	if api == nil {
-		_, _ = awaitMaster(ctx, d.master) // If it stays away, the round fails.
-		api = &runtimeAPI{master: d.master}
+		_, _ = haproxyapi.AwaitMaster(ctx, d.master) // If it stays away, the round fails.
+		api = &haproxyapi.Client{Master: d.master}
 	}
-	_, reply, err := api.ask(ctx, cmdState)
+	_, reply, err := api.Ask(ctx, haproxyapi.CmdState)
 	if err == nil && (!strings.HasPrefix(reply, stateVersion) || !strings.HasSuffix(reply, "\n\n")) {
-		err = &replyError{command: cmdState, reply: reply}
+		err = &haproxyapi.ReplyError{Command: haproxyapi.CmdState, Reply: reply}
 	}
 	return reply, err
 }

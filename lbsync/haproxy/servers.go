@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/serving"
 )
 
@@ -153,7 +154,7 @@ const cmdBackends = "show stat -1 2 -1"
 
 // sticky returns the backends that keep clients at servers that drain: HAProxy reports their cookies, and the file
 // shows other ways. It asks HAProxy only if a server drains.
-func (worker *runningWorker) sticky(ctx context.Context, a commandSender, want *parsedFile) (map[string]bool, error) {
+func (worker *runningWorker) sticky(ctx context.Context, a haproxyapi.Sender, want *parsedFile) (map[string]bool, error) {
 	if len(worker.where((*runningServer).drains)) == 0 {
 		return nil, nil
 	}
@@ -167,7 +168,7 @@ func (worker *runningWorker) sticky(ctx context.Context, a commandSender, want *
 		return found, readCookies(ctx, a, cmdBackends, found)
 	}
 	for _, proxy := range worker.proxies {
-		if err := readCookies(ctx, a, cmdStat+" "+proxy+" 2 -1", found); err != nil {
+		if err := readCookies(ctx, a, haproxyapi.CmdStat+" "+proxy+" 2 -1", found); err != nil {
 			return found, err
 		}
 	}
@@ -175,8 +176,8 @@ func (worker *runningWorker) sticky(ctx context.Context, a commandSender, want *
 }
 
 // readCookies adds the backends that have a cookie to found.
-func readCookies(ctx context.Context, a commandSender, command string, found map[string]bool) error {
-	reply, err := a.send(ctx, command)
+func readCookies(ctx context.Context, a haproxyapi.Sender, command string, found map[string]bool) error {
+	reply, err := a.Send(ctx, command)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // While a side of a split has no server, the route rules send its clients to the other side. Failing open would bring them back. So such a
@@ -16,7 +18,7 @@ type revival struct {
 }
 
 // dueRevivals returns the commands of the revivals that take no clients from a healthy side. The next poll decides the others again.
-func (k *healthKeeper) dueRevivals(ctx context.Context, worker commandSender, revivals []revival) (commands []string) {
+func (k *healthKeeper) dueRevivals(ctx context.Context, worker haproxyapi.Sender, revivals []revival) (commands []string) {
 	var values map[string]string
 	if len(revivals) > 0 && k.routesMap != "" {
 		values, _ = readMap(ctx, worker, k.routesMap) // What cannot be read holds nothing up.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // The router and the health checks run side by side, so the map may still be the previous one when green is to fail open.
@@ -28,10 +29,11 @@ func TestSideFailsOpenAfterItsShareHasMoved(t *testing.T) {
 		"HAProxy has no such map": {"Unknown map identifier\n\n", passes, true},
 	} {
 		replies := map[string]string{
-			"show map routes.map": tt.routes, cmdState + " blue": columns + "blue" + tt.blue, cmdState + " green": columns + "green" + isOut,
+			"show map routes.map": tt.routes, haproxyapi.CmdState + " blue": columns + "blue" + tt.blue,
+			haproxyapi.CmdState + " green": columns + "green" + isOut,
 		}
 		isRevived := false
-		replies[cmdInfo] = "Name: HAProxy\nPid: 1\n\n"
+		replies[haproxyapi.CmdInfo] = "Name: HAProxy\nPid: 1\n\n"
 		k := newHealthKeeper(runtimeOf(senderFunc(func(_ context.Context, command string, _ ...string) (string, error) {
 			isRevived = isRevived || command == "set server green/s health up"
 			return replies[command], nil

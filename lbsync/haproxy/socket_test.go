@@ -6,13 +6,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"rollcall/internal/model/pool"
-	"rollcall/internal/test/testenv"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // fakeSocket listens and hands each connection to talk, after one command has been read.
@@ -67,7 +66,7 @@ func TestSocketOfSomethingElse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := driverOf(t, fakeSocket(t, talk))
-			d.runtime.stats = socket{d.conf.RuntimeSocket, 300 * time.Millisecond}.newConnection
+			d.runtime.Stats = haproxyapi.Socket{d.conf.RuntimeSocket, 300 * time.Millisecond}.NewConnection
 			ctx, cancel := context.WithTimeout(t.Context(), syncTimeout-time.Second)
 			defer cancel()
 			if live, err := d.Sync(ctx, renderOne(t, d)); err == nil || ctx.Err() != nil {
@@ -127,41 +126,6 @@ func TestBlind(t *testing.T) {
 	}
 	if live, err := driverOf(t, "/nobody").Sync(t.Context(), []byte("backend a\n")); err != nil || !live.FileUnknown {
 		t.Errorf("without a marker: %+v %v", live, err)
-	}
-}
-
-// Characters that start another command, a payload or a quotation are never sent to HAProxy.
-func TestCommandsThatAreNotSent(t *testing.T) {
-	path := fakeSocket(t, func(_ net.Conn, command string) { t.Errorf("%q was sent", command) })
-	for _, command := range []string{
-		"", "show info;disable frontend f", "show info\ndisable frontend f", "add server a/b 10.0.0.1:80\r", `a\ b`, "set x <<",
-		"a 'b'", `a "b"`, "a\x00", "é", "a\tb", "a $HOME", "a {b}", "a # b", strings.Repeat("a", maxCommand+1),
-	} {
-		if _, err := (socket{path, time.Second}).send(context.Background(), command); err == nil {
-			t.Errorf("%q: no error", command)
-		}
-		if _, err := (socket{path, time.Second}).newConnection().send(t.Context(), cmdInfo, command); err == nil {
-			t.Errorf("%q: no error in a round", command)
-		}
-	}
-}
-
-// The statistics of 50,000 busy servers are read as a whole, and something endless is not. It runs alone: on a busy machine, copying them
-// stalls the whole process for seconds, with the hosts of other tests.
-func TestLongReplies(t *testing.T) {
-	testenv.Long(t)
-	row := strings.Repeat("1234567,", 62) + "\n"
-	path := fakeSocket(t, func(conn net.Conn, command string) {
-		rows, err := strconv.Atoi(command)
-		for ; rows > 0 && err == nil; rows -= 1000 {
-			_, err = io.WriteString(conn, strings.Repeat(row, min(rows, 1000)))
-		}
-	})
-	if reply, err := (socket{path, time.Minute}).send(t.Context(), "50000"); err != nil || len(reply) != 50_000*len(row) {
-		t.Errorf("%d bytes, %v", len(reply), err)
-	}
-	if reply, err := (socket{path, time.Minute}).send(t.Context(), strconv.Itoa(maxReply/len(row)+1)); err == nil {
-		t.Errorf("%d bytes are taken", len(reply))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/haproxy/launch"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 )
 
@@ -16,9 +17,9 @@ var errStopping = errors.New("HAProxy is shutting down, and a reload would start
 
 // isStopping reports whether HAProxy is in a soft stop: its newest worker only finishes its requests.
 func (d *Driver) isStopping(ctx context.Context) bool {
-	api := &runtimeAPI{master: d.master}
-	_, info, err := api.ask(ctx, cmdInfo)
-	return err == nil && strings.Contains(info, infoStopping)
+	api := &haproxyapi.Client{Master: d.master}
+	_, info, err := api.Ask(ctx, haproxyapi.CmdInfo)
+	return err == nil && strings.Contains(info, haproxyapi.InfoStopping)
 }
 
 // HiddenMaster implements [lbsync.HiddenWatcher]. The master answers until its last worker has ended, and leaves its socket behind. A
@@ -27,9 +28,9 @@ func (d *Driver) HiddenMaster(ctx context.Context) (watched, runs bool) {
 	if d.master == nil {
 		return false, false
 	}
-	_, err := d.master.send(ctx, cmdProcesses)
+	_, err := d.master.Send(ctx, haproxyapi.CmdProcesses)
 	_, missing := os.Stat(d.conf.MasterSocket)
-	return d.sighting.isHidden() && missing == nil, !errors.Is(err, errNotRunning)
+	return d.sighting.isHidden() && missing == nil, !errors.Is(err, haproxyapi.ErrNotRunning)
 }
 
 // silent returns the state of a HAProxy that does not answer at the stats socket. One that was never seen may be started by the reload

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // syncTimeout limits the time for all commands of one Sync or Plan. To add 4,000 servers takes 12,000 commands and 2 s.
@@ -32,8 +33,8 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	if want.generation == "" {
 		return d.observe(ctx, want), nil
 	}
-	result, err := d.syncRound(ctx, func(r *round) (lbsync.SyncResult, error) { return d.changeWithin(ctx, r, want, base, limit) })
-	if errors.Is(err, errNotRunning) {
+	result, err := d.syncRound(ctx, func(r *haproxyapi.Round) (lbsync.SyncResult, error) { return d.changeWithin(ctx, r, want, base, limit) })
+	if errors.Is(err, haproxyapi.ErrNotRunning) {
 		return d.silent(ctx), nil
 	}
 	if err != nil {
@@ -46,10 +47,10 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 }
 
 // syncRound returns the result of the round that counts. Of any other, it forgets the servers.
-func (d *Driver) syncRound(ctx context.Context, do func(*round) (lbsync.SyncResult, error)) (lbsync.SyncResult, error) {
+func (d *Driver) syncRound(ctx context.Context, do func(*haproxyapi.Round) (lbsync.SyncResult, error)) (lbsync.SyncResult, error) {
 	var result lbsync.SyncResult
 	isRepeated := false
-	err := d.runtime.run(ctx, func(r *round) (err error) {
+	err := d.runtime.Run(ctx, func(r *haproxyapi.Round) (err error) {
 		if isRepeated || !d.lastSeen.isOf(r) {
 			d.lastSeen = observation{}
 		}
@@ -71,7 +72,7 @@ const maxPasses = 3
 
 // change reads the worker, changes its servers, and reads it again. If the worker was read a moment ago, change skips
 // the first read. After an error, only Commands is set.
-func (d *Driver) change(ctx context.Context, r *round, want *parsedFile) (lbsync.SyncResult, error) {
+func (d *Driver) change(ctx context.Context, r *haproxyapi.Round, want *parsedFile) (lbsync.SyncResult, error) {
 	made, refused, err := d.changeServers(ctx, r, want)
 	d.lastSeen = observation{}
 	result := lbsync.SyncResult{Commands: made}
@@ -118,7 +119,7 @@ func (d *Driver) change(ctx context.Context, r *round, want *parsedFile) (lbsync
 
 // observe reports the servers of a worker that cannot be compared with the file.
 func (d *Driver) observe(ctx context.Context, want *parsedFile) lbsync.SyncResult {
-	result, err := d.syncRound(ctx, func(r *round) (seen lbsync.SyncResult, err error) {
+	result, err := d.syncRound(ctx, func(r *haproxyapi.Round) (seen lbsync.SyncResult, err error) {
 		worker, err := readWorker(ctx, r)
 		if err == nil {
 			d.readServers(ctx, r, &seen, want, worker)
@@ -126,7 +127,7 @@ func (d *Driver) observe(ctx context.Context, want *parsedFile) lbsync.SyncResul
 		return seen, err
 	})
 	switch {
-	case errors.Is(err, errNotRunning):
+	case errors.Is(err, haproxyapi.ErrNotRunning):
 		result = d.silent(ctx)
 	case err != nil:
 		result.IncompleteReason = err.Error()
@@ -145,15 +146,15 @@ type observation struct {
 	at     time.Time
 }
 
-func (o observation) isOf(r *round) bool {
-	return o.worker != nil && o.worker.pid == r.pid && o.worker.generation == r.generation
+func (o observation) isOf(r *haproxyapi.Round) bool {
+	return o.worker != nil && o.worker.pid == r.PID && o.worker.generation == r.Generation
 }
 
 func (o observation) isRecent() bool { return o.worker != nil && time.Since(o.at) <= maxObservationAge }
 
 // changeServers sends commands based on the last observation, if that is recent, and returns which were refused. With
 // thousands of servers, reading takes longer than changing, and one read afterwards shows everything.
-func (d *Driver) changeServers(ctx context.Context, r *round, want *parsedFile) (made int, refused []refusedChange, err error) {
+func (d *Driver) changeServers(ctx context.Context, r *haproxyapi.Round, want *parsedFile) (made int, refused []refusedChange, err error) {
 	if !d.lastSeen.isRecent() || !d.cache.isDynamic(want, d.lastSeen.worker) {
 		return 0, nil, nil
 	}
@@ -182,7 +183,7 @@ func (d *Driver) changeServers(ctx context.Context, r *round, want *parsedFile) 
 // apply carries out a plan that leads from a worker to a file, see [plan.apply]. Before the last server leaves a backend, those that follow
 // get their traffic: by their first check, or because the backend fails open.
 func (d *Driver) apply(
-	ctx context.Context, r *round, want *parsedFile, worker *runningWorker, p plan,
+	ctx context.Context, r *haproxyapi.Round, want *parsedFile, worker *runningWorker, p plan,
 ) (made int, reload []refusedChange, err error) {
 	copies, err := p.runFirstChecks(ctx, r, d.cache, d.extraCheckTime)
 	if err != nil {
@@ -206,7 +207,7 @@ func (d *Driver) apply(
 }
 
 // readServers adds the servers of all workers to the result, also those that lbsync did not write.
-func (d *Driver) readServers(ctx context.Context, r *round, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
+func (d *Driver) readServers(ctx context.Context, r *haproxyapi.Round, result *lbsync.SyncResult, want *parsedFile, worker *runningWorker) {
 	d.servingPID = worker.pid
 	d.busy = busyServers{worker.pid, worker.where((*runningServer).isFinishing)}
 	d.sighting.update(worker.pid, d.conf.Config)
@@ -249,7 +250,7 @@ func (p plan) needsPass(pass int, refused []refusedChange) bool {
 }
 
 // compare reads the worker and makes a plan.
-func (d *Driver) compare(ctx context.Context, r *round, want *parsedFile) (*runningWorker, plan, error) {
+func (d *Driver) compare(ctx context.Context, r *haproxyapi.Round, want *parsedFile) (*runningWorker, plan, error) {
 	d.outliers.beginRead()
 	worker, err := readFor(ctx, r, want, d.cache.pid)
 	if err != nil {
@@ -279,11 +280,11 @@ func (d *Driver) Plan(ctx context.Context, file []byte) (lbsync.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	var p plan
-	err := d.runtime.run(ctx, func(r *round) (err error) {
+	err := d.runtime.Run(ctx, func(r *haproxyapi.Round) (err error) {
 		_, p, err = d.compare(ctx, r, want)
 		return err
 	})
-	if errors.Is(err, errNotRunning) {
+	if errors.Is(err, haproxyapi.ErrNotRunning) {
 		return lbsync.Plan{}, nil
 	}
 	if err != nil {

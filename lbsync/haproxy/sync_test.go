@@ -22,6 +22,7 @@ import (
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
 	"rollcall/lbsync/serving"
 )
@@ -124,9 +125,9 @@ func (r *liveRig) launch(t *testing.T) {
 	}
 	r.daemon = lbtest.Start(t, append(command, "-f", r.config)...)
 	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
-		_, _, err := r.driver.runtime.ask(t.Context())
+		_, _, err := r.driver.runtime.Ask(t.Context())
 		// The master executes itself again after its start, and does not answer until then.
-		_, masterErr := readProcesses(t.Context(), socket{filepath.Join(r.dir, "m.sock"), commandTimeout})
+		_, masterErr := haproxyapi.ReadProcesses(t.Context(), haproxyapi.Socket{filepath.Join(r.dir, "m.sock"), haproxyapi.CommandTimeout})
 		return err == nil && masterErr == nil
 	})
 }
@@ -138,8 +139,8 @@ func (r *liveRig) kill(t *testing.T) {
 		t.Fatal(err)
 	}
 	lbtest.Eventually(t, waitLimit, "HAProxy has ended", func() bool {
-		_, err := r.driver.runtime.send(t.Context(), cmdInfo)
-		return errors.Is(err, errNotRunning)
+		_, err := asOperator(r.driver.runtime).Send(t.Context(), haproxyapi.CmdInfo)
+		return errors.Is(err, haproxyapi.ErrNotRunning)
 	})
 }
 
@@ -193,18 +194,18 @@ func (r *liveRig) reload(t *testing.T) error {
 // tell sends HAProxy a command as an operator would.
 func (r *liveRig) tell(t *testing.T, command string) {
 	t.Helper()
-	if _, err := r.driver.runtime.send(t.Context(), command); err != nil {
+	if _, err := asOperator(r.driver.runtime).Send(t.Context(), command); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func (r *liveRig) reloads(t *testing.T) int {
 	t.Helper()
-	procs, err := readProcesses(t.Context(), r.driver.master)
+	procs, err := haproxyapi.ReadProcesses(t.Context(), r.driver.master)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return procs.reloads
+	return procs.Reloads
 }
 
 func (r *liveRig) only(t *testing.T, who ...string) bool {
@@ -607,13 +608,13 @@ func TestWithoutTheStatsSocket(t *testing.T) {
 
 // A transcript notes the commands to HAProxy.
 type transcript struct {
-	commandSender
+	haproxyapi.Sender
 	said []string
 }
 
-func (s *transcript) send(ctx context.Context, command string, more ...string) (string, error) {
+func (s *transcript) Send(ctx context.Context, command string, more ...string) (string, error) {
 	s.said = append(s.said, command)
-	return s.commandSender.send(ctx, command, more...)
+	return s.Sender.Send(ctx, command, more...)
 }
 
 // If the worker was read a moment ago, a change is sent at once, and the worker is read once afterwards. That finds what somebody else has
@@ -624,18 +625,19 @@ func TestWorkerIsReadAfterAChange(t *testing.T) {
 	r := newPoolsRig(t, "", config.Balancing{}, one, two, three)
 	r.mustBring(t, one, two, three)
 	socket := &transcript{}
-	r.driver.runtime = r.driver.runtime.through(func(next commandSender) commandSender {
-		socket.commandSender = next
+	r.driver.runtime = through(r.driver.runtime, func(next haproxyapi.Sender) haproxyapi.Sender {
+		socket.Sender = next
 		return socket
 	})
 	r.mustBring(t, fmt.Sprintf(`{"addr":%q,"weight":7}`, one), two, three)
-	if !strings.HasSuffix(socket.said[1], " weight 7") || strings.Count(fmt.Sprintf("%q", socket.said), strconv.Quote(cmdStat)) != 1 {
+	if !strings.HasSuffix(socket.said[1], " weight 7") ||
+		strings.Count(fmt.Sprintf("%q", socket.said), strconv.Quote(haproxyapi.CmdStat)) != 1 {
 		t.Errorf("the driver said %q", socket.said)
 	}
 	for _, addr := range []string{one, two} {
 		r.tell(t, "set server "+nameOf(t, addr)+" state maint")
 		lbtest.Eventually(t, waitLimit, "HAProxy deletes the server", func() bool {
-			reply, _ := r.driver.runtime.send(t.Context(), "del server "+nameOf(t, addr))
+			reply, _ := asOperator(r.driver.runtime).Send(t.Context(), "del server "+nameOf(t, addr))
 			return strings.HasPrefix(reply, "Server deleted.")
 		})
 	}

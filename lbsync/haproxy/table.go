@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A table is a reply with rows below a header such as "# name,name...".
@@ -28,7 +30,7 @@ func (t table) split(reply string) (header []string, rows string, err error) {
 	body, ok := strings.CutPrefix(reply, "# ")
 	body, complete := strings.CutSuffix(body, "\n\n")
 	if !ok || !complete {
-		return nil, "", &replyError{command: t.command, reply: reply}
+		return nil, "", &haproxyapi.ReplyError{Command: t.command, Reply: reply}
 	}
 	names, rows, _ := strings.Cut(body, "\n")
 	return strings.Split(names, string(t.separator)), rows, nil
@@ -56,7 +58,7 @@ func (t table) read(reply string, f func(*record)) error {
 	fields := slices.Max(r.places) + 1
 	for line := range strings.Lines(rows) {
 		if !r.row.cut(line, t.separator, fields) {
-			return &replyError{command: t.command, reply: line}
+			return &haproxyapi.ReplyError{Command: t.command, Reply: line}
 		}
 		if f(&r); r.err != nil {
 			return fmt.Errorf("%s: %w", t.command, r.err)

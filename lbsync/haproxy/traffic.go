@@ -12,19 +12,17 @@ import (
 	"rollcall/internal/model/healthcheck"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/traffic"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxyconf"
 	"rollcall/lbsync/internal/haproxyroutes"
 )
-
-// cmdTraffic asks for the statistics of frontends, backends and servers.
-const cmdTraffic = "show stat -1 7 -1"
 
 // ReadTraffic implements [lbsync.TrafficCounter]. It has the backends that are named as their services.
 func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 	if d.runtime == nil {
 		return traffic.Reading{}, errors.New(reasonNoSocket)
 	}
-	_, reply, err := d.runtime.ask(ctx, cmdTraffic)
+	_, reply, err := d.runtime.Ask(ctx, haproxyapi.CmdTraffic)
 	if err != nil {
 		return traffic.Reading{}, err
 	}
@@ -108,7 +106,7 @@ func (r *statRow) sum(columns ...trafficColumn) (sum int64) {
 }
 
 func parseTraffic(reply string, services []string) (traffic.Reading, error) {
-	t := table{cmdTraffic, ',', trafficColumns}
+	t := table{haproxyapi.CmdTraffic, ',', trafficColumns}
 	header, rows, err := t.split(reply)
 	if err != nil {
 		return traffic.Reading{}, err

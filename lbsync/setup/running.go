@@ -1,17 +1,15 @@
 package setup
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"io"
-	"net"
 	"net/netip"
 	"strconv"
 	"strings"
 	"time"
 
 	"rollcall/internal/model/pool"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 )
 
@@ -33,29 +31,24 @@ const askTimeout = 2 * time.Second
 
 // runningServers asks the HAProxy that has loaded the files. It returns nothing if that does not answer.
 func (s *haproxySite) runningServers(ctx context.Context) map[serverRef]runningServer {
-	const command = "show servers state\n"
+	var client haproxyapi.Client
 	switch socket := findSocket(s.files); {
 	case s.args != nil && socket != "":
-		return askServers(ctx, socket, command)
+		client.Stats = haproxyapi.Socket{Path: socket, Timeout: askTimeout}.NewConnection
 	case len(procs.FlagValues(s.args, "-S")) > 0:
-		return askServers(ctx, masterSocketOf(s.args), "@1 "+command+"quit\n")
+		client.Master = haproxyapi.Socket{Path: masterSocketOf(s.args), Timeout: askTimeout}
+	default:
+		return nil
 	}
-	return nil
-}
-
-func askServers(ctx context.Context, socket, command string) map[serverRef]runningServer {
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	_, reply, err := client.Ask(ctx, haproxyapi.CmdState)
 	if err != nil {
 		return nil
 	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(askTimeout)) // The write fails too.
-	if _, err := io.WriteString(conn, command); err != nil {
-		return nil
-	}
 	servers := map[serverRef]runningServer{}
-	for rows := bufio.NewScanner(conn); rows.Scan() && rows.Text() != ""; {
-		if row := strings.Fields(rows.Text()); len(row) > columnHostName && row[0] != "#" {
+	for line := range strings.Lines(reply) {
+		if row := strings.Fields(line); len(row) > columnHostName && row[0] != "#" {
 			servers[serverRef{row[columnBackend], row[columnServer]}] = readRunningServer(row)
 		}
 	}

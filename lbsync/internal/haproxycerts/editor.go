@@ -23,6 +23,8 @@ const (
 
 var errCheck = errors.New(`"haproxy -c" does not accept the configuration with them`)
 
+var errStopped = errors.New("HAProxy is not running")
+
 // An editor adds the lines for HTTPS to the frontend of "registry join", and takes them back if HAProxy cannot run them.
 type editor struct {
 	haproxy HAProxy

@@ -14,15 +14,13 @@ import (
 	"rollcall/internal/model/https"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/haproxyapi"
 )
-
-// attempts is how many workers one Sync tries, if reloads replace them.
-const attempts = 3
 
 // HAProxy is what the driver knows about its load balancer.
 type HAProxy struct {
-	// Socket is the path of the runtime socket; empty for none.
-	Socket string
+	// Runtime is nil without a runtime socket.
+	Runtime *haproxyapi.Client
 	// Program runs HAProxy, and has none of its arguments.
 	Program config.Command
 	// Files returns the paths of the whole configuration. Generated is the one that lbsync writes.
@@ -93,57 +91,30 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 		return outcome, nil
 	}
 	err = o.editor.configure(ctx, goal, latest, &outcome)
-	if err == nil && o.haproxy.Socket == "" && outcome.ReloadReason == linesReason {
+	if err == nil && o.haproxy.Runtime == nil && outcome.ReloadReason == linesReason {
 		_, err = o.reloader.apply(o.haproxy, goal, latest) // The reload for the lines loads the files, too.
 	}
 	return outcome, err
 }
 
 func (o *Outlet) apply(ctx context.Context, goal certs.Goal, latest reload) (view, error) {
-	if o.haproxy.Socket == "" {
+	if o.haproxy.Runtime == nil {
 		return o.reloader.apply(o.haproxy, goal, latest)
 	}
-	var err error
-	for range attempts {
-		var v view
-		v, err = o.applyBySocket(ctx, goal)
-		if err == nil {
-			return v, nil
+	var v view
+	err := o.haproxy.Runtime.Run(ctx, func(r *haproxyapi.Round) (err error) {
+		process := fmt.Sprintf("%d@%s", r.PID, r.Started)
+		if o.worker == nil || o.worker.process != process {
+			o.worker = newWorker(process, readConfiguration(o.haproxy.Files()))
 		}
-		if errors.Is(err, errStopped) {
-			c := readConfiguration(o.haproxy.Files())
-			return view{content: c.contentAtStart(goal), config: c}, nil
-		}
-		if !errors.Is(err, errReplaced) {
-			break
-		}
+		v, err = o.worker.apply(ctx, r, goal)
+		return err
+	})
+	if errors.Is(err, haproxyapi.ErrNotRunning) {
+		c := readConfiguration(o.haproxy.Files())
+		return view{content: c.contentAtStart(goal), config: c}, nil
 	}
-	return view{}, err
-}
-
-// applyBySocket returns errReplaced unless the worker that it has changed still serves.
-func (o *Outlet) applyBySocket(ctx context.Context, goal certs.Goal) (view, error) {
-	s, err := openSession(ctx, o.haproxy.Socket)
-	if err != nil {
-		return view{}, err
-	}
-	if o.worker == nil || o.worker.process != s.process {
-		o.worker = newWorker(s.process, readConfiguration(o.haproxy.Files()))
-	}
-	v, err := o.worker.apply(s, goal)
-	s.close()
-	if err != nil {
-		return view{}, err
-	}
-	s, err = openSession(ctx, o.haproxy.Socket)
-	if err != nil {
-		return view{}, err
-	}
-	s.close()
-	if s.process != v.process {
-		return view{}, errReplaced
-	}
-	return v, nil
+	return v, err
 }
 
 // NamedIn implements [certs.Outlet].

@@ -1,6 +1,7 @@
 package haproxycerts
 
 import (
+	"context"
 	"crypto/sha1" //nolint:gosec // HAProxy shows no other fingerprint.
 	"encoding/pem"
 	"fmt"
@@ -8,12 +9,13 @@ import (
 	"strings"
 
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A store has the commands for a worker's certificates from one directory.
 type store struct {
-	*session
-	dir string
+	round *haproxyapi.Round
+	dir   string
 	// hasDirectory is true if a bind line takes the whole directory.
 	hasDirectory bool
 	// stored are the paths that the worker has in memory, and listed are those that it serves as the directory's.
@@ -22,19 +24,19 @@ type store struct {
 	transaction string
 }
 
-func readStore(s *session, dir string) (*store, error) {
-	all, err := s.ask("show ssl cert")
+func readStore(ctx context.Context, r *haproxyapi.Round, dir string) (*store, error) {
+	all, err := ask(ctx, r, "show ssl cert")
 	if err != nil {
 		return nil, err
 	}
 	if strings.HasPrefix(all, "Permission denied") {
 		return nil, refusalOf("show ssl cert", all)
 	}
-	list, err := s.ask("show ssl crt-list " + dir)
+	list, err := ask(ctx, r, "show ssl crt-list "+dir)
 	if err != nil {
 		return nil, err
 	}
-	st := &store{session: s, dir: dir, hasDirectory: strings.HasPrefix(list, "# "), stored: pathsIn(all, dir), listed: pathsIn(list, dir)}
+	st := &store{round: r, dir: dir, hasDirectory: strings.HasPrefix(list, "# "), stored: pathsIn(all, dir), listed: pathsIn(list, dir)}
 	if rest, isOpen := strings.CutPrefix(all, "# transaction\n*"); isOpen {
 		st.transaction, _, _ = strings.Cut(rest, "\n")
 	}
@@ -44,7 +46,7 @@ func readStore(s *session, dir string) (*store, error) {
 func pathsIn(listing, dir string) map[string]bool {
 	paths := map[string]bool{}
 	for word := range strings.FieldsSeq(listing) {
-		if filepath.Dir(word) == dir && !strings.ContainsAny(word, `;\`) {
+		if filepath.Dir(word) == dir && haproxyapi.CheckCommand(word) == nil {
 			paths[word] = true
 		}
 	}
@@ -55,66 +57,71 @@ func pathsIn(listing, dir string) map[string]bool {
 func (s *store) serves(path string) bool { return s.listed[path] || s.stored[path] && !s.hasDirectory }
 
 // has reports whether the worker shows a file's leaf, and as many intermediate certificates.
-func (s *store) has(f certs.File) (bool, error) {
-	reply, err := s.ask("show ssl cert " + f.Path)
-	fingerprint := fmt.Sprintf("%X", sha1.Sum(f.Chain[0].Raw))               //nolint:gosec // See the import.
-	isCompleted := field(reply, "Chain Filename") != "" && len(f.Chain) == 1 // by issuers-chain-path
+func (s *store) has(ctx context.Context, f certs.File) (bool, error) {
+	reply, err := ask(ctx, s.round, "show ssl cert "+f.Path)
+	fingerprint := fmt.Sprintf("%X", sha1.Sum(f.Chain[0].Raw))                          //nolint:gosec // See the import.
+	isCompleted := haproxyapi.Field(reply, "Chain Filename") != "" && len(f.Chain) == 1 // by issuers-chain-path
 	hasChain := isCompleted || strings.Count(reply, "\nChain Subject:") == len(f.Chain)-1
-	return field(reply, "SHA1 FingerPrint") == fingerprint && hasChain, err
+	return haproxyapi.Field(reply, "SHA1 FingerPrint") == fingerprint && hasChain, err
 }
 
 // put adds or replaces a certificate, and reads it back.
-func (s *store) put(f certs.File) error {
+func (s *store) put(ctx context.Context, f certs.File) error {
 	if !s.stored[f.Path] {
-		if err := s.do("new ssl cert "+f.Path, "New empty certificate store"); err != nil {
+		if err := do(ctx, s.round, "new ssl cert "+f.Path, "New empty certificate store"); err != nil {
 			return err
 		}
 	}
-	if err := s.commit(f); err != nil {
-		_ = s.abort(f.Path) // The next Sync finds a transaction that remains.
+	if err := s.commit(ctx, f); err != nil {
+		_ = s.abort(ctx, f.Path) // The next Sync finds a transaction that remains.
 		return err
 	}
 	if s.hasDirectory && !s.listed[f.Path] {
-		if err := s.do("add ssl crt-list "+s.dir+" "+f.Path, "Success!"); err != nil {
+		if err := do(ctx, s.round, "add ssl crt-list "+s.dir+" "+f.Path, "Success!"); err != nil {
 			return err
 		}
 		s.listed[f.Path] = true
 	}
-	has, err := s.has(f)
+	has, err := s.has(ctx, f)
 	if err == nil && !has {
 		return refusal("HAProxy shows another certificate after the update; check whether another program changes " + f.Path)
 	}
 	return err
 }
 
-func (s *store) commit(f certs.File) error {
-	if err := s.do(setCommand(f), "Transaction "); err != nil {
+func (s *store) commit(ctx context.Context, f certs.File) error {
+	command, payload := setCommand(f)
+	reply, err := s.round.SendPayload(ctx, command, payload)
+	if err != nil {
 		return err
 	}
-	return s.do("commit ssl cert "+f.Path, "Success!")
+	if !strings.Contains(reply, "Transaction ") {
+		return refusalOf(command, reply)
+	}
+	return do(ctx, s.round, "commit ssl cert "+f.Path, "Success!")
 }
 
 // setCommand has only the file's PEM blocks as its payload, because an empty line would end it.
-func setCommand(f certs.File) string {
-	command := []byte("set ssl cert " + f.Path + " <<\n")
+func setCommand(f certs.File) (command, payload string) {
+	var blocks []byte
 	for block, rest := pem.Decode(f.PEM); block != nil; block, rest = pem.Decode(rest) {
 		block.Headers = nil
-		command = append(command, pem.EncodeToMemory(block)...)
+		blocks = append(blocks, pem.EncodeToMemory(block)...)
 	}
-	return string(command)
+	return "set ssl cert " + f.Path, string(blocks)
 }
 
 // abort ends the transaction of a path, if it has one.
-func (s *store) abort(path string) error {
-	_, err := s.ask("abort ssl cert " + path)
+func (s *store) abort(ctx context.Context, path string) error {
+	_, err := ask(ctx, s.round, "abort ssl cert "+path)
 	return err
 }
 
-func (s *store) remove(path string) error {
+func (s *store) remove(ctx context.Context, path string) error {
 	if s.listed[path] {
-		if err := s.do("del ssl crt-list "+s.dir+" "+path, "deleted in"); err != nil {
+		if err := do(ctx, s.round, "del ssl crt-list "+s.dir+" "+path, "deleted in"); err != nil {
 			return err
 		}
 	}
-	return s.do("del ssl cert "+path, "deleted!")
+	return do(ctx, s.round, "del ssl cert "+path, "deleted!")
 }

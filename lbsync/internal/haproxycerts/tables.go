@@ -1,6 +1,7 @@
 package haproxycerts
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/text"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 // A table is the name of a map or ACL file.
@@ -85,8 +87,8 @@ func (t table) object(dir certs.Dir) string {
 }
 
 // syncTable changes a worker's table, and reads it back. It reports whether the worker has the table.
-func syncTable(s *session, object string, wanted entries) (bool, error) {
-	listing, err := s.ask("show " + object)
+func syncTable(ctx context.Context, to haproxyapi.Sender, object string, wanted entries) (bool, error) {
+	listing, err := ask(ctx, to, "show "+object)
 	if err != nil || strings.HasPrefix(listing, "Unknown") {
 		return false, err
 	}
@@ -95,7 +97,7 @@ func syncTable(s *session, object string, wanted entries) (bool, error) {
 		return true, nil
 	}
 	for _, command := range commands {
-		reply, err := s.ask(command)
+		reply, err := ask(ctx, to, command)
 		if err != nil {
 			return false, err
 		}
@@ -103,7 +105,7 @@ func syncTable(s *session, object string, wanted entries) (bool, error) {
 			return false, refusalOf(command, reply)
 		}
 	}
-	listing, err = s.ask("show " + object)
+	listing, err = ask(ctx, to, "show "+object)
 	if err == nil && len(tableChanges(object, listing, wanted)) > 0 {
 		return false, fmt.Errorf("HAProxy's %s differs after the update; check whether another program changes it", object)
 	}

@@ -1,6 +1,7 @@
 package haproxycerts
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 
 	"rollcall/internal/model/https"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/haproxyapi"
 )
 
 const (
@@ -51,8 +53,8 @@ func newWorker(process string, c configuration) *worker {
 }
 
 // apply changes the tables after it adds certificates and before it removes any, so that no redirect leads to a missing one.
-func (w *worker) apply(s *session, goal certs.Goal) (view, error) {
-	st, err := readStore(s, goal.Dir.Certs())
+func (w *worker) apply(ctx context.Context, r *haproxyapi.Round, goal certs.Goal) (view, error) {
+	st, err := readStore(ctx, r, goal.Dir.Certs())
 	if err != nil {
 		return view{}, err
 	}
@@ -61,16 +63,16 @@ func (w *worker) apply(s *session, goal certs.Goal) (view, error) {
 		w.openSince = time.Now()
 	}
 	v := view{content: newContent(st.hasDirectory), process: w.process, config: w.config, refused: map[https.Name]string{}}
-	if err := w.audit(st, goal.Files); err != nil {
+	if err := w.audit(ctx, st, goal.Files); err != nil {
 		return view{}, err
 	}
 	noteOutranked(goal.Files, v.refused)
-	if err := w.installAll(st, goal.Files, &v); err != nil {
+	if err := w.installAll(ctx, st, goal.Files, &v); err != nil {
 		return view{}, err
 	}
 	goal.Redirects = servedRedirects(st, goal)
 	for t, wanted := range tablesOf(goal) {
-		isUsed, err := syncTable(s, t.object(goal.Dir), wanted)
+		isUsed, err := syncTable(ctx, r, t.object(goal.Dir), wanted)
 		if err != nil {
 			return view{}, err
 		}
@@ -78,7 +80,7 @@ func (w *worker) apply(s *session, goal certs.Goal) (view, error) {
 			v.Tables[t] = wanted
 		}
 	}
-	return v, w.removeOthers(st, goal.Files, v.refused)
+	return v, w.removeOthers(ctx, st, goal.Files, v.refused)
 }
 
 // servedRedirects turns off the redirects to files that the worker lacks. A previous certificate or a wildcard is enough.
@@ -100,7 +102,7 @@ func servedRedirects(st *store, goal certs.Goal) map[https.Name]bool {
 }
 
 // audit reads back the certificates that are not known yet, and the others in turns.
-func (w *worker) audit(st *store, files []certs.File) error {
+func (w *worker) audit(ctx context.Context, st *store, files []certs.File) error {
 	maps.DeleteFunc(w.loaded, func(path string, _ loaded) bool { return !st.serves(path) })
 	w.syncs++
 	turns := len(files)/auditSize + 1
@@ -109,7 +111,7 @@ func (w *worker) audit(st *store, files []certs.File) error {
 		if !st.serves(f.Path) || isKnown && (i+w.syncs)%turns != 0 {
 			continue
 		}
-		has, err := st.has(f)
+		has, err := st.has(ctx, f)
 		switch {
 		case err != nil:
 			return err
@@ -122,12 +124,12 @@ func (w *worker) audit(st *store, files []certs.File) error {
 	return nil
 }
 
-func (w *worker) installAll(st *store, files []certs.File, v *view) error {
+func (w *worker) installAll(ctx context.Context, st *store, files []certs.File, v *view) error {
 	for _, f := range inOrder(files) {
 		if !st.hasDirectory && !st.stored[f.Path] {
 			continue
 		}
-		err := w.install(st, f)
+		err := w.install(ctx, st, f)
 		_, isRefused := errors.AsType[refusal](err)
 		switch {
 		case isRefused:
@@ -142,21 +144,21 @@ func (w *worker) installAll(st *store, files []certs.File, v *view) error {
 	return nil
 }
 
-func (w *worker) install(st *store, f orderedFile) error {
+func (w *worker) install(ctx context.Context, st *store, f orderedFile) error {
 	isLoaded := w.loaded[f.Path].id == f.id
 	if isLoaded && w.isInOrder(f) {
 		return nil
 	}
-	if len(setCommand(f.File)) > w.config.bufferSize()-bufferReserve {
+	if len(haproxyapi.WithPayload(setCommand(f.File))) > w.config.bufferSize()-bufferReserve {
 		if isLoaded {
 			return nil // A reload would not change the order.
 		}
 		return errTooLarge
 	}
-	if err := w.endTransaction(st); err != nil {
+	if err := w.endTransaction(ctx, st); err != nil {
 		return err
 	}
-	if err := st.put(f.File); err != nil {
+	if err := st.put(ctx, f.File); err != nil {
 		return err
 	}
 	w.commits++
@@ -174,7 +176,7 @@ func (w *worker) isInOrder(f orderedFile) bool {
 }
 
 // endTransaction aborts an open one. It returns errBlocked while an operator may still commit one for another directory.
-func (w *worker) endTransaction(st *store) error {
+func (w *worker) endTransaction(ctx context.Context, st *store) error {
 	path := st.transaction
 	if path == "" {
 		return nil
@@ -184,21 +186,21 @@ func (w *worker) endTransaction(st *store) error {
 	}
 	st.transaction = ""
 	w.transaction = ""
-	return st.abort(path)
+	return st.abort(ctx, path)
 }
 
-func (w *worker) removeOthers(st *store, files []certs.File, refused map[https.Name]string) error {
+func (w *worker) removeOthers(ctx context.Context, st *store, files []certs.File, refused map[https.Name]string) error {
 	others := maps.Clone(st.stored)
 	for _, f := range files {
 		delete(others, f.Path)
 	}
 	if others[st.transaction] {
-		if err := w.endTransaction(st); err != nil {
+		if err := w.endTransaction(ctx, st); err != nil {
 			return err
 		}
 	}
 	for path := range others {
-		err := st.remove(path)
+		err := st.remove(ctx, path)
 		if _, isRefused := errors.AsType[refusal](err); isRefused {
 			refused[nameOf(path)] = err.Error()
 		} else if err != nil {

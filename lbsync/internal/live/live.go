@@ -4,12 +4,16 @@ package live
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 
 	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/serving"
 )
+
+// ErrBusy is wrapped by the errors of a load balancer that answers, but too slowly.
+var ErrBusy = errors.New("the load balancer is busy")
 
 // A State is how a load balancer stands to a file.
 type State int

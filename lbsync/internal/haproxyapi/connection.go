@@ -1,4 +1,4 @@
-package haproxy
+package haproxyapi
 
 import (
 	"bytes"
@@ -24,24 +24,24 @@ const (
 	masterBatch = 32
 )
 
-// A connection stays with one worker until it is closed. It must be closed after an error, and a later command opens it again.
-type connection interface {
-	commandSender
-	close()
+// A Connection stays with one worker until it is closed. It must be closed after an error, and a later command opens it again.
+type Connection interface {
+	Sender
+	Close()
 }
 
 // A masterConnection addresses one worker through the master. It holds nothing open, because the master cuts its clients at a reload.
-type masterConnection struct{ worker workerSender }
+type masterConnection struct{ worker Worker }
 
-func (c masterConnection) send(ctx context.Context, command string, more ...string) (string, error) {
+func (c masterConnection) Send(ctx context.Context, command string, more ...string) (string, error) {
 	if c.hasSuccessor(ctx) {
-		return "", errReplaced
+		return "", ErrReplaced
 	}
 	var replies strings.Builder
 	for batch := range slices.Chunk(append([]string{command}, more...), masterBatch) {
-		reply, err := c.worker.send(ctx, batch[0], batch[1:]...)
+		reply, err := c.worker.Send(ctx, batch[0], batch[1:]...)
 		if err != nil && c.hasSuccessor(ctx) {
-			return "", errReplaced
+			return "", ErrReplaced
 		}
 		if err != nil {
 			return "", err
@@ -54,27 +54,33 @@ func (c masterConnection) send(ctx context.Context, command string, more ...stri
 // hasSuccessor reports whether the master has started a later worker. HAProxy 3.0 and later may never answer a command for one that is
 // just exiting.
 func (c masterConnection) hasSuccessor(ctx context.Context) bool {
-	pid, err := newestWorker(ctx, c.worker.master)
-	return err == nil && pid != c.worker.pid
+	pid, err := NewestWorker(ctx, c.worker.Master)
+	return err == nil && pid != c.worker.PID
 }
 
-func (masterConnection) close() {}
+func (masterConnection) Close() {}
 
 // A statsConnection is an interactive session at the stats socket. Its level and modes would last until it is closed, and no command of
 // lbsync changes them.
 type statsConnection struct {
-	socket socket
+	socket Socket
 	conn   *net.UnixConn // nil while closed
 }
 
-func (s socket) newConnection() connection { return &statsConnection{socket: s} }
+// NewConnection returns one to a stats socket. Its first command opens it.
+func (s Socket) NewConnection() Connection { return &statsConnection{socket: s} }
 
-// send returns the replies without their prompts.
-func (c *statsConnection) send(ctx context.Context, command string, more ...string) (string, error) {
+// Send returns the replies without their prompts.
+func (c *statsConnection) Send(ctx context.Context, command string, more ...string) (string, error) {
 	commands := append([]string{command}, more...)
 	if err := checkCommands(commands); err != nil {
 		return "", err
 	}
+	return c.exchange(ctx, command, commands)
+}
+
+// exchange sends checked commands. An error quotes only the label.
+func (c *statsConnection) exchange(ctx context.Context, label string, commands []string) (string, error) {
 	var setup []string
 	if c.conn == nil {
 		conn, err := c.socket.dial()
@@ -84,7 +90,7 @@ func (c *statsConnection) send(ctx context.Context, command string, more ...stri
 		c.conn = conn
 		setup = []string{cmdPrompt, cmdIdleTimeout}
 	}
-	return c.socket.withTimeout(ctx, c.conn, command, func() (string, error) {
+	return c.socket.withTimeout(ctx, c.conn, label, func() (string, error) {
 		// Each command has its own line: the number of prompts after a line with semicolons depends on HAProxy's version.
 		if err := writeAhead(c.conn, strings.Join(slices.Concat(setup, commands), "\n")+"\n"); err != nil {
 			return "", err
@@ -93,7 +99,7 @@ func (c *statsConnection) send(ctx context.Context, command string, more ...stri
 	})
 }
 
-func (c *statsConnection) close() {
+func (c *statsConnection) Close() {
 	if c.conn != nil {
 		_ = c.conn.Close() // No reply is awaited.
 		c.conn = nil

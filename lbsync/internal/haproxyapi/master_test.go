@@ -1,4 +1,4 @@
-package haproxy
+package haproxyapi
 
 import (
 	"strings"
@@ -41,17 +41,20 @@ const (
 func TestProcesses(t *testing.T) {
 	for name, tt := range map[string]struct {
 		reply string
-		want  processes
+		want  Processes
 	}{
-		"2.4": {procs24, processes{reloads: 5, workers: []process{{1271, 0, 0}}, old: []process{{1233, 3, 43 * time.Second}}}},
-		"2.6": {procs26, processes{reloads: 2, failed: 1, workers: []process{{17467, 1, 51 * time.Second}}, old: []process{{25526, 12, 30 * time.Second}}}},
-		"3.4": {procs34, processes{reloads: 2, failed: 1, old: []process{{1554, 1, 2 * time.Second}}}},
+		"2.4": {procs24, Processes{Reloads: 5, Workers: []Process{{1271, 0, 0}}, Old: []Process{{1233, 3, 43 * time.Second}}}},
+		"2.6": {
+			procs26,
+			Processes{Reloads: 2, failed: 1, Workers: []Process{{17467, 1, 51 * time.Second}}, Old: []Process{{25526, 12, 30 * time.Second}}},
+		},
+		"3.4": {procs34, Processes{Reloads: 2, failed: 1, Old: []Process{{1554, 1, 2 * time.Second}}}},
 	} {
 		got, err := parseProcesses(tt.reply)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if d := cmp.Diff(tt.want, got, cmp.AllowUnexported(processes{}, process{})); d != "" {
+		if d := cmp.Diff(tt.want, got, cmp.AllowUnexported(Processes{}, Process{})); d != "" {
 			t.Errorf("%s: -want +got\n%s", name, d)
 		}
 	}
@@ -79,4 +82,22 @@ func TestReloadAnswers(t *testing.T) {
 	if err := parseReload("Permission denied\n"); err == nil {
 		t.Error("an unknown answer is a success")
 	}
+}
+
+// FuzzReply checks that only the known texts count as success, and that no text breaks a parser.
+func FuzzReply(f *testing.F) {
+	f.Add("\n")
+	f.Add("Success=1\n")
+	f.Add(procs26)
+	f.Fuzz(func(t *testing.T, reply string) {
+		text := strings.TrimRight(reply, "\n")
+		if marker, err := ParseGeneration(reply); err == nil && marker != "" && !strings.Contains(reply, "<"+marker+">") {
+			t.Errorf("%q has the marker %q", reply, marker)
+		}
+		if parseReload(reply) == nil && text != "" && strings.TrimSpace(text) != "" && !strings.HasPrefix(reply, "Success=1") {
+			t.Errorf("%q is taken for a reload", reply)
+		}
+		_, _ = parsePID(reply)
+		_, _ = parseProcesses(reply)
+	})
 }

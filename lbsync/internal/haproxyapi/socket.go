@@ -1,4 +1,4 @@
-package haproxy
+package haproxyapi
 
 import (
 	"bytes"
@@ -14,60 +14,51 @@ import (
 	"syscall"
 	"time"
 
-	"rollcall/lbsync"
+	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/live"
 )
 
 const (
-	// commandTimeout limits the time for one command. With 4,000 servers, HAProxy 2.6 takes 0.4 ms for a change and 20
+	// CommandTimeout limits the time for one command. With 4,000 servers, HAProxy 2.6 takes 0.4 ms for a change and 20
 	// ms for the longest reply.
-	commandTimeout = 4 * time.Second
-	// dumpFactor gives more time to the commands that list all servers.
-	dumpFactor = 3
+	CommandTimeout = 4 * time.Second
+	// slowFactor gives more time to the commands that list all servers, or handle certificates.
+	slowFactor = 3
 	// maxReply is the longest accepted reply in bytes. Statistics have 300 to 500 for each server.
 	maxReply = 64 << 20
 	// maxCommand is the longest command that is sent, in bytes. HAProxy accepts 16 KiB.
 	maxCommand = 2048
 )
 
+// The queries that this package knows.
+const (
+	CmdInfo  = "show info"
+	CmdState = "show servers state"
+	CmdStat  = "show stat"
+	// CmdTraffic asks for the statistics of frontends, backends and servers.
+	CmdTraffic = "show stat -1 7 -1"
+)
+
 var (
-	// errNotRunning means that no process listens at a socket, or that no worker serves.
-	errNotRunning = errors.New("HAProxy is not responding")
+	// ErrNotRunning means that no process listens at a socket, or that no worker serves.
+	ErrNotRunning = errors.New("HAProxy is not responding")
 	errLongReply  = fmt.Errorf("response exceeds %d bytes", maxReply)
 	errTruncated  = errors.New("truncated response")
 )
 
-// A replyError is an unexpected reply. It quotes the beginning.
-type replyError struct {
-	command, reply string
+// A Sender sends a command to HAProxy and returns its whole reply. Further commands run immediately after it.
+type Sender interface {
+	Send(ctx context.Context, command string, more ...string) (string, error)
 }
 
-func (e *replyError) Error() string {
-	return fmt.Sprintf("%s: HAProxy replied %q", e.command, shorten(e.reply))
+// A Socket is a CLI socket of HAProxy.
+type Socket struct {
+	Path    string
+	Timeout time.Duration // of one command
 }
 
-// shorten cuts a text of HAProxy to a length that fits into an error.
-func shorten(text string) string {
-	const limit = 300
-	text = strings.TrimSpace(text)
-	if len(text) > limit {
-		text = text[:limit] + "..."
-	}
-	return strings.ToValidUTF8(text, "?")
-}
-
-// A commandSender sends a command to HAProxy and returns its whole reply. Further commands run immediately after it.
-type commandSender interface {
-	send(ctx context.Context, command string, more ...string) (string, error)
-}
-
-// A socket is a CLI socket of HAProxy.
-type socket struct {
-	path    string
-	timeout time.Duration // of one command
-}
-
-// send uses a connection of its own. A reply is complete if HAProxy has closed the connection and the last line has its end.
-func (s socket) send(ctx context.Context, command string, more ...string) (string, error) {
+// Send uses a connection of its own. A reply is complete if HAProxy has closed the connection and the last line has its end.
+func (s Socket) Send(ctx context.Context, command string, more ...string) (string, error) {
 	commands := append([]string{command}, more...)
 	if err := checkCommands(commands); err != nil {
 		return "", err
@@ -80,11 +71,11 @@ func (s socket) send(ctx context.Context, command string, more ...string) (strin
 	return s.withTimeout(ctx, conn, command, func() (string, error) { return exchange(conn, strings.Join(commands, "; ")) })
 }
 
-// dial returns errNotRunning if no process listens. It never waits: if the listener's queue is full, it fails.
-func (s socket) dial() (*net.UnixConn, error) {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: s.path, Net: "unix"})
+// dial returns ErrNotRunning if no process listens. It never waits: if the listener's queue is full, it fails.
+func (s Socket) dial() (*net.UnixConn, error) {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: s.Path, Net: "unix"})
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist) {
-		return nil, errNotRunning
+		return nil, ErrNotRunning
 	}
 	if err != nil {
 		return nil, fmt.Errorf("HAProxy socket: %w", err)
@@ -93,13 +84,13 @@ func (s socket) dial() (*net.UnixConn, error) {
 }
 
 // withTimeout calls talk, and interrupts it when the time for the command is over or ctx ends.
-func (s socket) withTimeout(ctx context.Context, conn net.Conn, command string, talk func() (string, error)) (string, error) {
+func (s Socket) withTimeout(ctx context.Context, conn net.Conn, command string, talk func() (string, error)) (string, error) {
 	if ctx.Err() != nil {
 		return "", fmt.Errorf("HAProxy socket: %w", ctx.Err())
 	}
-	timeout := s.timeout
-	if command == cmdStat || command == cmdState || command == cmdTraffic {
-		timeout *= dumpFactor
+	timeout := s.Timeout
+	if isSlow(command) {
+		timeout *= slowFactor
 	}
 	_ = conn.SetDeadline(time.Now().Add(timeout)) // If the connection is closed, talk fails.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
@@ -108,14 +99,18 @@ func (s socket) withTimeout(ctx context.Context, conn net.Conn, command string, 
 	if wasInterrupted && err == nil { // The interruption must not hit the next command.
 		err = os.ErrDeadlineExceeded
 	}
-	isTrivial := command == cmdInfo || command == cmdGeneration // A worker that cannot even answer these hangs.
+	isTrivial := command == CmdInfo || command == CmdGeneration // A worker that cannot even answer these hangs.
 	if errors.Is(err, os.ErrDeadlineExceeded) && !isTrivial {
-		err = fmt.Errorf("%w: %w", lbsync.ErrBusy, err)
+		err = fmt.Errorf("%w: %w", live.ErrBusy, err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("HAProxy socket: %s: %w", command, err)
 	}
 	return reply, nil
+}
+
+func isSlow(command string) bool {
+	return command == CmdStat || command == CmdState || command == CmdTraffic || strings.Contains(command, " ssl ")
 }
 
 // exchange sends a command and reads the whole reply. The master closes its socket only after this side has closed its
@@ -166,21 +161,21 @@ func keepReplyBuffer(b *bytes.Buffer) {
 
 func checkCommands(commands []string) error {
 	for _, command := range commands {
-		if err := checkCommand(command); err != nil {
+		if err := CheckCommand(command); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkCommand rejects characters with a special meaning on HAProxy's CLI: semicolons and line feeds start another
+// CheckCommand rejects characters with a special meaning on HAProxy's CLI: semicolons and line feeds start another
 // command, backslashes and quotes hide one, and << starts a payload.
-func checkCommand(command string) error {
+func CheckCommand(command string) error {
 	if command == "" || len(command) > maxCommand {
 		return fmt.Errorf("invalid HAProxy command length: %d bytes", len(command))
 	}
-	for _, r := range command {
-		if notPlain(r) && r != ' ' {
+	for _, r := range strings.Replace(command, " #0x", " ", 1) { // That begins the reference of an entry in a map.
+		if !haproxyconf.IsPlain(r) && r != ' ' {
 			return fmt.Errorf("HAProxy command %q contains an invalid character", command)
 		}
 	}

@@ -1,4 +1,4 @@
-package haproxy
+package haproxyapi
 
 import (
 	"cmp"
@@ -16,44 +16,49 @@ import (
 )
 
 const (
-	// masterTimeout limits the time for a reload. HAProxy tries for 2 s to bind an address that is taken, and from 2.7
+	// MasterTimeout limits the time for a reload. HAProxy tries for 2 s to bind an address that is taken, and from 2.7
 	// on it answers only when the new worker runs.
-	masterTimeout = 10 * time.Second
-	// masterInterval is how often the master is asked during a reload. It refuses connections for 50 to 500 ms while it
+	MasterTimeout = 10 * time.Second
+	// PollInterval is how often the master is asked during a reload. It refuses connections for 50 to 500 ms while it
 	// executes itself again.
-	masterInterval = 10 * time.Millisecond
+	PollInterval = 10 * time.Millisecond
 
-	cmdProcesses = "show proc"
+	// CmdProcesses lists the master and its workers.
+	CmdProcesses = "show proc"
 	cmdReload    = "reload"
 	cmdQuit      = "quit"
 )
 
-// processes are the master's processes as it reports them.
-type processes struct {
-	// reloads counts the reloads since the start; failed counts the latest ones in a row that have failed (from HAProxy
+// ErrNoWorker means that a reload has had no effect within its time limit.
+var ErrNoWorker = errors.New("no new HAProxy worker started")
+
+// Processes are the master's processes as it reports them.
+type Processes struct {
+	// Reloads counts the reloads since the start; failed counts the latest ones in a row that have failed (from HAProxy
 	// 2.5 on).
-	reloads, failed int
-	// workers are the processes that accept connections; old are those that only finish theirs.
-	workers, old []process
+	Reloads, failed int
+	// Workers are the processes that accept connections; old are those that only finish theirs.
+	Workers, Old []Process
 }
 
-type process struct {
-	pid, reloads int
-	uptime       time.Duration
+// A Process is one worker. Reloads counts those since its start.
+type Process struct {
+	PID, Reloads int
+	Uptime       time.Duration
 }
 
 // hasNewWorker reports whether the latest reload has started a worker.
-func (p processes) hasNewWorker() bool {
-	return slices.ContainsFunc(p.workers, func(w process) bool { return w.reloads == 0 })
+func (p Processes) hasNewWorker() bool {
+	return slices.ContainsFunc(p.Workers, func(w Process) bool { return w.Reloads == 0 })
 }
 
 // newestPID returns the worker that was started last, or 0. After a failed reload, HAProxy 3.1 and later call it an old one.
-func (p processes) newestPID() int {
-	all := slices.Concat(p.workers, p.old)
+func (p Processes) newestPID() int {
+	all := slices.Concat(p.Workers, p.Old)
 	if len(all) == 0 {
 		return 0
 	}
-	return slices.MinFunc(all, func(a, b process) int { return cmp.Compare(a.reloads, b.reloads) }).pid
+	return slices.MinFunc(all, func(a, b Process) int { return cmp.Compare(a.Reloads, b.Reloads) }).PID
 }
 
 var (
@@ -64,13 +69,13 @@ var (
 )
 
 // parseProcesses reads show proc. HAProxy 2.4 has a column more than 2.5 and later.
-func parseProcesses(reply string) (processes, error) {
+func parseProcesses(reply string) (Processes, error) {
 	header, body, _ := strings.Cut(reply, "\n")
 	columns := columnNames.FindAllString(header, -1)
 	if !strings.HasPrefix(header, "#<PID>") || !strings.HasSuffix(reply, "\n\n") {
-		return processes{}, &replyError{command: cmdProcesses, reply: reply}
+		return Processes{}, &ReplyError{Command: CmdProcesses, Reply: reply}
 	}
-	var p processes
+	var p Processes
 	section, master := "", false
 	for row := range strings.Lines(body) {
 		if name, ok := strings.CutPrefix(row, "# "); ok {
@@ -82,25 +87,25 @@ func parseProcesses(reply string) (processes, error) {
 		}
 		one, kind, err := parseProcess(row, columns)
 		if err != nil {
-			return processes{}, &replyError{command: cmdProcesses, reply: reply}
+			return Processes{}, &ReplyError{Command: CmdProcesses, Reply: reply}
 		}
 		switch {
 		case kind == "master":
 			master = true
-			p.reloads, p.failed = one.reloads, failures(row)
+			p.Reloads, p.failed = one.Reloads, failures(row)
 		case section == "workers":
-			p.workers = append(p.workers, one)
+			p.Workers = append(p.Workers, one)
 		case section == "old workers":
-			p.old = append(p.old, one)
+			p.Old = append(p.Old, one)
 		}
 	}
 	if !master {
-		return processes{}, &replyError{command: cmdProcesses, reply: reply}
+		return Processes{}, &ReplyError{Command: CmdProcesses, Reply: reply}
 	}
 	return p, nil
 }
 
-func parseProcess(row string, columns []string) (p process, kind string, err error) {
+func parseProcess(row string, columns []string) (p Process, kind string, err error) {
 	fields := strings.Fields(wasNote.ReplaceAllString(failedNote.ReplaceAllString(row, ""), "0"))
 	if len(fields) < len(columns) {
 		return p, "", errors.New("too few columns")
@@ -108,13 +113,13 @@ func parseProcess(row string, columns []string) (p process, kind string, err err
 	for i, name := range columns {
 		switch name {
 		case "<PID>":
-			p.pid, err = strconv.Atoi(fields[i])
+			p.PID, err = strconv.Atoi(fields[i])
 		case "<type>":
 			kind = fields[i]
 		case "<reloads>":
-			p.reloads, err = strconv.Atoi(fields[i])
+			p.Reloads, err = strconv.Atoi(fields[i])
 		case "<uptime>":
-			p.uptime = parseUptime(fields[i])
+			p.Uptime = parseUptime(fields[i])
 		}
 		if err != nil {
 			return p, "", err
@@ -141,45 +146,46 @@ func failures(row string) int {
 	return n
 }
 
-func readProcesses(ctx context.Context, master commandSender) (processes, error) {
-	reply, err := master.send(ctx, cmdProcesses)
+// ReadProcesses asks the master.
+func ReadProcesses(ctx context.Context, master Sender) (Processes, error) {
+	reply, err := master.Send(ctx, CmdProcesses)
 	if err != nil {
-		return processes{}, err
+		return Processes{}, err
 	}
 	return parseProcesses(reply)
 }
 
-// reloadByMaster has the master load the configuration, and waits for a new worker. From HAProxy 2.7 on the
+// ReloadByMaster has the master load the configuration, and waits for a new worker. From HAProxy 2.7 on the
 // answer says whether this has worked; before, the list of processes shows it.
-func reloadByMaster(ctx context.Context, path string, timeout time.Duration) (previousPID int, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoWorker)
+func ReloadByMaster(ctx context.Context, path string, timeout time.Duration) (previousPID int, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrNoWorker)
 	defer cancel()
-	master, patient := socket{path, commandTimeout}, socket{path, timeout}
-	before, err := awaitMaster(ctx, master)
+	master, patient := Socket{path, CommandTimeout}, Socket{path, timeout}
+	before, err := AwaitMaster(ctx, master)
 	if err != nil {
 		return 0, fmt.Errorf("HAProxy master: %w", err)
 	}
 	// If there is no answer, as after a lost connection, the list of processes shows the result.
-	reply, _ := patient.send(ctx, cmdReload)
+	reply, _ := patient.Send(ctx, cmdReload)
 	if err := parseReload(reply); err != nil {
 		return 0, err
 	}
-	return before.newestPID(), awaitReload(ctx, master, before.reloads)
+	return before.newestPID(), awaitReload(ctx, master, before.Reloads)
 }
 
-// awaitMaster reads the processes before a reload. It waits if the master is executing itself again, after its start or
+// AwaitMaster reads the processes before a reload. It waits if the master is executing itself again, after its start or
 // another reload. Then it refuses connections, and cuts those that it has.
-func awaitMaster(ctx context.Context, master commandSender) (processes, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+func AwaitMaster(ctx context.Context, master Sender) (Processes, error) {
+	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
 	defer cancel()
 	var first error // The last one may be that of the deadline.
 	for {
-		now, err := readProcesses(ctx, master)
+		now, err := ReadProcesses(ctx, master)
 		if first = cmp.Or(first, err); err == nil || errors.Is(err, fs.ErrPermission) {
 			return now, err
 		}
-		if !sleep.For(ctx, masterInterval) {
-			return processes{}, first
+		if !sleep.For(ctx, PollInterval) {
+			return Processes{}, first
 		}
 	}
 }
@@ -195,17 +201,17 @@ func parseReload(reply string) error {
 	case strings.TrimSpace(reply) == "" || result == "Success=1":
 		return nil
 	case result == "Success=0":
-		return fmt.Errorf("HAProxy failed to load the configuration: %s", shorten(strings.TrimPrefix(words, "--\n")))
+		return fmt.Errorf("HAProxy failed to load the configuration: %s", Shorten(strings.TrimPrefix(words, "--\n")))
 	default:
-		return &replyError{command: cmdReload, reply: reply}
+		return &ReplyError{Command: cmdReload, Reply: reply}
 	}
 }
 
 // awaitReload waits until the master counts one more reload. The master may be unreachable for a moment meanwhile.
-func awaitReload(ctx context.Context, master commandSender, before int) error {
+func awaitReload(ctx context.Context, master Sender, before int) error {
 	for {
-		now, err := readProcesses(ctx, master)
-		if err == nil && now.reloads != before {
+		now, err := ReadProcesses(ctx, master)
+		if err == nil && now.Reloads != before {
 			if now.failed > 0 {
 				return fmt.Errorf("HAProxy failed to load the configuration: %d consecutive reloads failed", now.failed)
 			}
@@ -213,36 +219,37 @@ func awaitReload(ctx context.Context, master commandSender, before int) error {
 				return nil
 			}
 		}
-		if !sleep.For(ctx, masterInterval) {
+		if !sleep.For(ctx, PollInterval) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}
 }
 
-// A workerSender sends commands to one worker through the master's socket.
-type workerSender struct {
-	master commandSender
-	pid    int
+// A Worker sends commands to one worker through the master's socket.
+type Worker struct {
+	Master Sender
+	PID    int
 }
 
-func (w workerSender) send(ctx context.Context, command string, more ...string) (string, error) {
+// Send implements [Sender].
+func (w Worker) Send(ctx context.Context, command string, more ...string) (string, error) {
 	commands := append([]string{command}, more...)
 	for i, one := range commands {
-		commands[i] = fmt.Sprintf("@!%d %s", w.pid, one)
+		commands[i] = fmt.Sprintf("@!%d %s", w.PID, one)
 	}
 	// Without cmdQuit, HAProxy 2.6 can leak the connection if the worker has just exited. After ten leaks, its master accepts no more.
-	return w.master.send(ctx, commands[0], append(commands[1:], cmdQuit)...)
+	return w.Master.Send(ctx, commands[0], append(commands[1:], cmdQuit)...)
 }
 
-// newestWorker returns the process id of the worker that was started last. Each error is errNotRunning.
-func newestWorker(ctx context.Context, master commandSender) (int, error) {
-	now, err := readProcesses(ctx, master)
-	if err != nil && !errors.Is(err, errNotRunning) {
-		return 0, fmt.Errorf("%w: %s", errNotRunning, err.Error())
+// NewestWorker returns the process id of the worker that was started last. Each error is ErrNotRunning.
+func NewestWorker(ctx context.Context, master Sender) (int, error) {
+	now, err := ReadProcesses(ctx, master)
+	if err != nil && !errors.Is(err, ErrNotRunning) {
+		return 0, fmt.Errorf("%w: %s", ErrNotRunning, err.Error())
 	}
 	pid := now.newestPID()
 	if pid == 0 {
-		return 0, errNotRunning
+		return 0, ErrNotRunning
 	}
 	return pid, nil
 }
