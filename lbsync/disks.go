@@ -3,12 +3,14 @@ package lbsync
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/stall"
+	"rollcall/lbsync/internal/routes"
 )
 
 // diskProbeGap is the time between two probes of the directories that lbsync writes to.
@@ -25,19 +27,18 @@ func flushDeadline(ctx context.Context) time.Time {
 	return time.Now().Add(flushTimeout)
 }
 
-// flush lets a slow disk finish before the process exits.
-func (s *Syncer) flush(ctx context.Context) {
-	dirs := []string{s.stateDir}
-	for _, t := range s.targets {
-		dirs = append(dirs, t.directories()...)
-	}
-	stall.Await(flushDeadline(ctx), dirs...)
+// disks are those that a target writes to.
+type disks struct {
+	file      *targetFile
+	router    *routes.Router // nil without routes
+	published *published
+	log       *slog.Logger
 }
 
-// watchDisks publishes until ctx ends whether a disk of the target is stalled. It does not depend on a round, which may have nothing
+// watch publishes until ctx ends whether a disk of the target is stalled. It does not depend on a round, which may have nothing
 // to write, or hang in a read or in a command.
-func (t *target) watchDisks(ctx context.Context, stateDir string) {
-	dirs := slices.Compact(t.directories())
+func (d *disks) watch(ctx context.Context, stateDir string) {
+	dirs := slices.Compact(d.directories())
 	if stateDir != "" {
 		dirs = append(dirs, stateDir)
 	}
@@ -48,16 +49,16 @@ func (t *target) watchDisks(ctx context.Context, stateDir string) {
 		}
 		switch {
 		case err != nil && !wasStalled:
-			t.log.Error("disk stalled; changes that need a file are delayed", "error", err)
+			d.log.Error("disk stalled; changes that need a file are delayed", "error", err)
 		case err == nil && wasStalled:
-			t.log.Info("disk responds again")
+			d.log.Info("disk responds again")
 		}
 		wasStalled = err != nil
-		t.published.setStalled(err)
+		d.published.setStalled(err)
 	}
 }
 
 // directories returns those of a target's files.
-func (t *target) directories() []string {
-	return append([]string{filepath.Dir(t.file.Path())}, t.router.Directories()...)
+func (d *disks) directories() []string {
+	return append([]string{filepath.Dir(d.file.Path())}, d.router.Directories()...)
 }

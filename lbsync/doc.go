@@ -22,6 +22,23 @@
 // it.
 //
 // The package knows no particular balancer: the packages haproxy and nginx implement [Driver]. Package follow sees the registry and decides
-// the pools, configfile keeps the files, refused finds the entries that a balancer refuses, and serving says which hosts it serves. Package
-// internal/router keeps the routes, and internal/overlay lays the registry's settings over lbsync.yaml.
+// the pools, configfile keeps the files, refused finds the entries that a balancer refuses, and serving says which hosts it serves. The
+// packages routes, settings and certs below internal apply one topic each.
+//
+// Each type has a file of its name. Read them from the top:
+//
+//	Syncer                 what programs call; it has the feeds, the reporting, and one target for each file
+//	target                 puts together and starts the parts below
+//	loop                   the way of a change, phase by phase, at the times of its schedule
+//	  wanted                 the pools that the load balancer should have
+//	  renderer               the file for them, without what the load balancer refuses
+//	  targetFile             that file on the disk
+//	  adapter                the driver, as package live uses it
+//	  targetSettings         the settings that the file gets, and the report on them
+//	  targetCerts            reloads for certificates
+//	published              the loop's results, for other goroutines
+//	  hostReports            the reports about hosts
+//	  readiness, loading     whether the machine should get visitors
+//	  targetTraffic          the load balancer's counters
+//	  disks                  whether a disk has stalled
 package lbsync

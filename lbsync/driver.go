@@ -12,6 +12,7 @@ import (
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/routes"
 	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/serving"
@@ -196,6 +197,9 @@ type Target struct {
 	// Hints are for mistakes in templates.
 	Hints lint.Hints
 }
+
+// A RouteMap is a file of routes whose entries a running balancer takes without a reload.
+type RouteMap = routes.Map
 
 // An Opener makes a Target from its section of lbsync.yaml.
 type Opener interface {

@@ -93,15 +93,3 @@ func (l *loading) updateAwaitedLocked(expected []string) {
 	}
 	l.awaited = awaited
 }
-
-// isLoaded reports whether the services are listed, their backends loaded, and the routes and certificates in effect.
-func (t *target) isLoaded() bool {
-	t.readiness.loading.setInstalling(t.certs.IsInstalling())
-	return t.readiness.loading.check(t.expected, func() bool { return t.router.HasFirstRoutes() && t.certs.IsLoaded() })
-}
-
-// noteApplied checks immediately, because the next service may arrive before anybody asks.
-func (t *target) noteApplied() {
-	t.readiness.loading.setApplied(t.goal.Snapshots)
-	t.isLoaded()
-}

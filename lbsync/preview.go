@@ -30,14 +30,12 @@ type Preview struct {
 func (s *Syncer) DryRun(ctx context.Context) ([]Preview, error) {
 	s.follower.Settings.UseSaved(s.settingsFiles())
 	for _, t := range s.targets {
-		saved := t.file.Load()
-		t.settings.useSaved(saved)
-		t.wanted.useSaved(saved)
+		t.useSaved(t.file.Load())
 	}
 	errs := s.follower.List(ctx)
 	var previews []Preview
 	for _, t := range s.targets {
-		p, err := previewFile(ctx, t)
+		p, err := previewFile(ctx, t.loop.renderer)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", t.conf.Config, err))
 			continue
@@ -65,34 +63,34 @@ func previewMap(t *target) Preview {
 }
 
 // previewFile builds and renders, and asks the driver for its plan.
-func previewFile(ctx context.Context, t *target) (Preview, error) {
-	snapshots, known := t.wanted.collect()
+func previewFile(ctx context.Context, r *renderer) (Preview, error) {
+	snapshots, known := r.wanted.collect()
 	if known == 0 {
 		return Preview{}, errNoPools
 	}
-	pools := t.wanted.poolsOf(snapshots)
+	pools := r.wanted.poolsOf(snapshots)
 	if !anyServer(pools) && !mayBeEmpty(snapshots) {
 		return Preview{}, ErrNoServers
 	}
-	if err := t.takeSettings(); err != nil {
+	if err := r.takeSettings(); err != nil {
 		return Preview{}, err
 	}
-	if t.inFile != nil {
-		t.conf.SetRoutes(t.router.Preview(t.file.Text()))
+	if r.inFile != nil {
+		r.conf.SetRoutes(r.inFile.Router.Preview(r.file.Text()))
 	}
-	after, err := t.conf.Driver.Render(pools)
+	after, err := r.conf.Driver.Render(pools)
 	if err == nil {
 		err = lint.Text(after)
 	}
 	if err != nil {
 		return Preview{}, err
 	}
-	if err := t.file.Err(); err != nil {
+	if err := r.file.Err(); err != nil {
 		return Preview{}, err
 	}
-	p := Preview{Config: t.conf.Config, Kind: t.conf.Driver.Kind(), Before: t.file.Text(), After: after, Refused: t.file.checkOwner()}
+	p := Preview{Config: r.conf.Config, Kind: r.conf.Driver.Kind(), Before: r.file.Text(), After: after, Refused: r.file.checkOwner()}
 	if p.Refused == nil {
-		p.Plan, p.PlanErr = t.conf.Driver.Plan(ctx, after)
+		p.Plan, p.PlanErr = r.conf.Driver.Plan(ctx, after)
 	}
 	return p, nil
 }

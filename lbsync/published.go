@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/notify"
+	"rollcall/internal/model/pool"
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/reach"
@@ -28,6 +29,14 @@ type published struct {
 	// stalled is set while a disk does not respond. Then the target is not in sync, whatever its latest round says.
 	stalled      error
 	stalledSince time.Time
+}
+
+func newPublished(conf Target, services []*follow.Service, changed chan<- struct{}) *published {
+	kind := conf.Driver.Kind()
+	return &published{
+		changed: changed, probes: reach.New(), services: services, stats: newTargetStats(conf.Config, kind), delays: newHistogram(changeBuckets),
+		status: TargetStatus{Config: conf.Config, Kind: kind, Services: conf.Services, Since: time.Now()},
+	}
 }
 
 func (p *published) setStalled(err error) {
@@ -204,4 +213,36 @@ func (p *published) snapshotServices() (serving.View, TargetStatus, []*follow.Se
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.probes.Mark(p.view), p.statusLocked(), p.services
+}
+
+// hostsToProbe returns those that a balancer without checks has in service, or is about to get. So a new host has its result by the end of
+// the reload.
+func hostsToProbe(conf *Target, view serving.View, goal live.Goal) (all []reach.Subject) {
+	if conf.Probed == nil {
+		return nil
+	}
+	failsOpen := map[reach.Place]bool{} // of each host
+	for _, h := range view.Hosts {
+		if h.State == pool.Up && !h.Leaving {
+			failsOpen[reach.Place{Service: h.Service, Addr: h.Addr}] = false
+		}
+	}
+	for i, p := range goal.Pools {
+		refs := follow.RefReader{Refs: goal.Snapshots[i].Refs}
+		for _, server := range p.Servers {
+			if ref, _ := refs.Find(server.Addr); server.State == pool.Up {
+				failsOpen[reach.Place{Service: p.Name, Addr: server.Addr}] = ref.Open
+			}
+		}
+	}
+	var users []uint32
+	if conf.Users != nil {
+		users = conf.Users()
+	}
+	for at, isOpen := range failsOpen {
+		if isProbed, mayDiffer := conf.Probed(at.Service); isProbed {
+			all = append(all, reach.Subject{Place: at, MayDiffer: mayDiffer, MayBeBusy: isOpen, Users: users})
+		}
+	}
+	return all
 }

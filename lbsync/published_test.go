@@ -17,9 +17,9 @@ func TestIncompleteReport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	target := &target{driver: newAdapter(&Target{})}
+	target := &hostReports{published: &published{}, ignoredChecks: noop{}.IgnoredChecks}
 	target.published.setServices(f.Services, serving.View{})
-	if got := target.reports("lb"); got != nil {
+	if got := target.fill(nil, "lb"); got != nil {
 		t.Errorf("before the first poll: %+v", got)
 	}
 	hosts := []serving.Host{{Service: "a", Addr: netip.MustParseAddrPort("10.0.1.1:80"), State: pool.Up}}
@@ -34,7 +34,7 @@ func TestIncompleteReport(t *testing.T) {
 	} {
 		tt.view.Refs = make([]follow.Refs, 1)
 		target.published.setView(tt.view)
-		got, status := target.reports("lb")[0], target.published.snapshotStatus()
+		got, status := target.fill(nil, "lb")[0], target.published.snapshotStatus()
 		if got.Version != tt.version || got.Complete != (tt.version == 1) || got.IncompleteReason != tt.view.IncompleteReason || len(got.Hosts) != tt.hosts {
 			t.Errorf("%s: %+v", name, got)
 		}

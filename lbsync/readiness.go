@@ -13,7 +13,9 @@ import (
 
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/procs"
+	"rollcall/lbsync/internal/routes"
 )
 
 const (
@@ -37,7 +39,7 @@ func (s *Syncer) CheckServing(ctx context.Context) error {
 	registry := s.follower.RegistryStats()
 	isCutOff := !registry.Reachable && registry.Failures > 0
 	for _, t := range s.targets {
-		if err := t.readiness.check(context.WithoutCancel(ctx), t, isCutOff); err != nil {
+		if err := t.readiness.check(context.WithoutCancel(ctx), isCutOff); err != nil {
 			return err
 		}
 	}
@@ -47,12 +49,24 @@ func (s *Syncer) CheckServing(ctx context.Context) error {
 // IsLoading reports whether some load balancer is still getting its first hosts and routes. That is one of the faults of
 // [Syncer.CheckServing]. Ask only while the registry answers.
 func (s *Syncer) IsLoading(ctx context.Context) bool {
-	return slices.ContainsFunc(s.targets, func(t *target) bool { return !t.readiness.hasStarted(ctx, t, false) })
+	return slices.ContainsFunc(s.targets, func(t *target) bool { return !t.readiness.hasStarted(ctx, false) })
 }
 
-// readiness remembers what probes have found out about a target. It outlasts reloads of lbsync.
+// readiness decides whether a target's load balancer should get visitors. Any goroutine may ask it.
 type readiness struct {
+	*readinessHistory
+	configured func() []string                        // see [Target].Listeners
+	expected   func() (names []string, unlisted bool) // see [routes.Options].Expected
+	router     *routes.Router                         // nil without routes
+	certs      *certs.Balancer                        // nil without certificates
+	published  *published
+}
+
+// readinessHistory is what probes have found out about a target. It outlasts reloads of lbsync.
+type readinessHistory struct {
 	loading loading
+	// firstFile is the target's file at the start of the process.
+	firstFile atomic.Pointer[[]byte]
 	// isRestart says whether an earlier process has saved hosts from the registry; nil before the start.
 	isRestart atomic.Pointer[bool]
 	// keepsServing is true once the load balancer was excused from waiting for the loading.
@@ -67,8 +81,9 @@ type readiness struct {
 	listeners []netip.AddrPort
 }
 
-// noteSaved takes the pools of an earlier run. Only the first call counts, because a reload finds those of this process.
-func (r *readiness) noteSaved(saved map[string]configfile.SavedPool) {
+// noteStart takes the file and the pools of an earlier run. Only the first call counts, because a reload finds those of this process.
+func (r *readiness) noteStart(file []byte, saved map[string]configfile.SavedPool) {
+	r.firstFile.CompareAndSwap(nil, &file)
 	isRestart := false
 	for _, p := range saved {
 		wasRegistered := p.Prefix != "" && len(p.Hosts) > 0 // A run without the registry saves no index.
@@ -77,11 +92,24 @@ func (r *readiness) noteSaved(saved map[string]configfile.SavedPool) {
 	r.isRestart.CompareAndSwap(nil, &isRestart)
 }
 
-func (r *readiness) check(ctx context.Context, t *target, isCutOff bool) error {
+// noteApplied checks immediately, because the next service may arrive before anybody asks.
+func (r *readiness) noteApplied(snapshots []follow.Snapshot) {
+	r.loading.setApplied(snapshots)
+	r.isLoaded()
+}
+
+// isLoaded reports whether the services are listed, their backends loaded, and the routes and certificates in effect.
+func (r *readiness) isLoaded() bool {
+	r.loading.setInstalling(r.certs.IsInstalling())
+	return r.loading.check(r.expected, func() bool { return r.router.HasFirstRoutes() && r.certs.IsLoaded() })
+}
+
+// check returns why the load balancer should get no visitors.
+func (r *readiness) check(ctx context.Context, isCutOff bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.judgedAt) >= verdictAge {
-		r.verdict = r.judge(ctx, t, isCutOff)
+		r.verdict = r.judge(ctx, isCutOff)
 		r.judgedAt = time.Now()
 	}
 	if r.verdict == nil {
@@ -93,17 +121,17 @@ func (r *readiness) check(ctx context.Context, t *target, isCutOff bool) error {
 	return r.verdict
 }
 
-func (r *readiness) judge(ctx context.Context, t *target, isCutOff bool) error {
-	if t.published.latestStatus().Stopped {
+func (r *readiness) judge(ctx context.Context, isCutOff bool) error {
+	if r.published.latestStatus().Stopped {
 		return errStopped
 	}
-	if !r.hasStarted(ctx, t, isCutOff) {
+	if !r.hasStarted(ctx, isCutOff) {
 		return errNoHostsYet
 	}
-	if t.conf.Listeners != nil && r.listens(ctx, t.conf.Listeners) {
+	if r.configured != nil && r.listens(ctx) {
 		return nil
 	}
-	if r.listeners == nil && t.published.wasInSync() { // It works, but in another network namespace, or at addresses from variables.
+	if r.listeners == nil && r.published.wasInSync() { // It works, but in another network namespace, or at addresses from variables.
 		return nil
 	}
 	return errNotListening
@@ -111,12 +139,12 @@ func (r *readiness) judge(ctx context.Context, t *target, isCutOff bool) error {
 
 // hasStarted reports whether the load balancer has got its hosts and routes, or need not wait for them: a restart and a lost registry may
 // hit all load balancers together. Then one of the hosts in the file at the start must be alive, since they may be from an old image.
-func (r *readiness) hasStarted(ctx context.Context, t *target, isCutOff bool) bool {
-	if r.keepsServing.Load() || t.isLoaded() {
+func (r *readiness) hasStarted(ctx context.Context, isCutOff bool) bool {
+	if r.keepsServing.Load() || r.isLoaded() {
 		return true
 	}
 	isRestart := r.isRestart.Load()
-	if isRestart == nil || !anyAccepts(ctx, serversOf(*t.file.first.Load())) {
+	if isRestart == nil || !anyAccepts(ctx, serversOf(*r.firstFile.Load())) {
 		return false
 	}
 	r.loading.startTimeout()
@@ -124,17 +152,6 @@ func (r *readiness) hasStarted(ctx context.Context, t *target, isCutOff bool) bo
 		r.keepsServing.Store(true)
 	}
 	return r.keepsServing.Load()
-}
-
-// serversOf returns the hosts in a file of lbsync.
-func serversOf(file []byte) (all []netip.AddrPort) {
-	for _, match := range serverAddress.FindAllSubmatch(file, -1) {
-		address, err := netip.ParseAddrPort(string(match[1]))
-		if err == nil && address.String() != placeholderServer {
-			all = append(all, address)
-		}
-	}
-	return all
 }
 
 // anyAccepts reports whether one of a random sample of hosts accepts a connection.
@@ -161,16 +178,24 @@ func anyAccepts(ctx context.Context, hosts []netip.AddrPort) bool {
 }
 
 // listens asks the kernel, because a connection would show in the load balancer's log.
-func (r *readiness) listens(ctx context.Context, configured func() []string) bool {
+func (r *readiness) listens(ctx context.Context) bool {
 	open := procs.Listeners()
 	if slices.ContainsFunc(open, func(a netip.AddrPort) bool { return slices.Contains(r.listeners, a) }) {
 		return true
 	}
-	open = onlyConfigured(ctx, open, configured())
+	open = onlyConfigured(ctx, open, r.configured())
 	if len(open) > 0 {
 		r.listeners = open
 	}
 	return len(open) > 0
+}
+
+// openPorts returns the addresses of its configuration at which the load balancer listens.
+func (r *readiness) openPorts(ctx context.Context) []netip.AddrPort {
+	if r.configured == nil {
+		return nil
+	}
+	return onlyConfigured(ctx, procs.Listeners(), r.configured())
 }
 
 // onlyConfigured deletes the open addresses that a load balancer's configuration does not have.

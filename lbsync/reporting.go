@@ -17,7 +17,6 @@ import (
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/publish"
 )
 
@@ -61,7 +60,7 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 			s.follower.WatchNewer(changed)
 			for _, t := range s.targets {
 				r.Routed[t.conf.Config] = t.router != nil
-				r.HTTPS[t.conf.Config] = t.certs != nil
+				r.HTTPS[t.conf.Config] = t.loop.certs.installer != nil
 			}
 		} else {
 			r.Log = r.Log.With("site", "remote")
@@ -76,6 +75,9 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 	}
 	return all
 }
+
+// own returns the reporter for the own registry; nil if reports are off.
+func (r *reporting) own() *publish.Reporter { return r.bySite[""] }
 
 // run reports until ctx ends.
 func (r *reporting) run(ctx context.Context) {
@@ -107,8 +109,7 @@ func (r *reporting) leave(ctx context.Context, targets []*target) {
 	}
 	ctx, began := context.WithoutCancel(ctx), time.Now()
 	for _, t := range targets {
-		if t.balancer.HasEnded(ctx, began, r.endsForGood) {
-			t.published.setBalancer(t.balancer, live.Outcome{}, nil)
+		if t.hasEnded(ctx, began, r.endsForGood) {
 			for _, one := range r.bySite {
 				one.Leave(ctx, t.conf.Config)
 			}
@@ -136,6 +137,16 @@ func (r *reporting) failure() string {
 	return ""
 }
 
+// prefixAt returns the prefix of a service at a second site. The service may have left.
+func (s *Syncer) prefixAt(site, service string) (prefix string, isThere bool) {
+	svc := s.follower.Service(service)
+	if svc == nil {
+		return "", false
+	}
+	remote, prefix, _ := svc.RemoteSite()
+	return prefix, remote == site
+}
+
 // reportsFor returns a function that makes one report for each service of each balancer that was seen, for the registry of a site. Each call
 // overwrites the result of the previous one.
 func (s *Syncer) reportsFor(site string) func() []reports.Report {
@@ -144,7 +155,7 @@ func (s *Syncer) reportsFor(site string) func() []reports.Report {
 	return func() []reports.Report {
 		all = all[:0]
 		for n, t := range s.targets {
-			byTarget[n] = t.reportsInto(byTarget[n], s.name)
+			byTarget[n] = t.reports.fill(byTarget[n], s.name)
 			for _, r := range byTarget[n] {
 				if site == "" {
 					r.Confirmed = idsOf(r.Confirmed, false)
@@ -156,50 +167,6 @@ func (s *Syncer) reportsFor(site string) func() []reports.Report {
 			}
 		}
 		return all
-	}
-}
-
-func (t *target) reports(name string) []reports.Report { return t.reportsInto(nil, name) }
-
-// reportsInto overwrites an earlier result.
-func (t *target) reportsInto(out []reports.Report, name string) []reports.Report {
-	view, status, services := t.published.snapshotServices()
-	if view.Stale {
-		view.Hosts = nil
-	}
-	if view.Hosts == nil && view.IncompleteReason == "" {
-		return nil
-	}
-	out = view.ReportInto(out, status.Services)
-	for i, svc := range services {
-		r := &out[i]
-		r.Version, r.Complete, r.IncompleteReason = 1, view.IncompleteReason == "", view.IncompleteReason
-		if !r.Complete {
-			r.Version = 2
-		}
-		r.Name, r.Kind, r.Config, r.Service, r.Prefix = name, status.Kind, status.Config, svc.Name, svc.Prefix()
-		r.Generation, r.InSync, r.Stopped, r.IgnoredChecks = status.Applied, status.InSync, status.Stopped, t.driver.IgnoredChecks()[svc.Name]
-		svc.ReportRejected(r)
-		r.Inherited = inheritedHosts(r, svc.Snapshot().Refs, view.Refs[i])
-		if t.router != nil && slices.ContainsFunc(r.Hosts, reports.Host.FailsOpen) && t.router.IsOverrated(svc) {
-			reportAsOlder(r.Hosts)
-		}
-		for _, e := range status.Refused {
-			if e.Service == svc.Name {
-				r.Reject(e.Key, pool.ReasonRefused)
-			}
-		}
-	}
-	return out
-}
-
-// reportAsOlder says that the hosts that fail open are served with an older value, as is true for their routes. An agent would otherwise
-// stop the last host of a side before the other side has its clients. The line of failing open follows the one with the value.
-func reportAsOlder(lines []reports.Host) {
-	for i := 1; i < len(lines); i++ {
-		if lines[i].FailsOpen() {
-			lines[i-1].Hash = reports.ValueHash("")
-		}
 	}
 }
 
@@ -229,4 +196,18 @@ func forSecondSite(r reports.Report, prefix string) reports.Report {
 		*list = slices.DeleteFunc(*list, func(addr netip.AddrPort) bool { return !kept[addr] })
 	}
 	return r
+}
+
+// inheritedAt returns the hosts of the second site under their keys there, or the others.
+func inheritedAt(all map[netip.AddrPort]string, remote bool) map[netip.AddrPort]string {
+	if len(all) == 0 {
+		return nil
+	}
+	hosts := map[netip.AddrPort]string{}
+	for addr, name := range all {
+		if key, isRemote := strings.CutPrefix(name, reports.RemoteKey); isRemote == remote {
+			hosts[addr] = key
+		}
+	}
+	return hosts
 }

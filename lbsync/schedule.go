@@ -18,8 +18,6 @@ type schedule struct {
 	checkedAt   time.Time // when the latest check of a file began
 	writeDue    time.Time // when to check and write the file if no round comes first; zero: there is nothing to write
 	isRebuilt   bool      // whether the pending reload was put off for a failover
-
-	certificatesAt time.Time // when to reload for the certificates; zero: they need no reload
 }
 
 // next returns when to begin a round without a signal.
@@ -32,6 +30,18 @@ func (s *schedule) next(now time.Time, pause time.Duration) time.Time {
 		return s.wakeAt
 	}
 	return at
+}
+
+// beginRound forgets what the previous round has planned.
+func (s *schedule) beginRound() {
+	s.wakeAt = time.Time{}
+	s.writeDue = time.Time{}
+}
+
+// beginCheck records that the check of a file begins.
+func (s *schedule) beginCheck(now time.Time) {
+	s.checkedAt = now
+	s.writeDue = time.Time{}
 }
 
 // poolChanged records a change of a pool.

@@ -3,14 +3,12 @@ package lbsync
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/configfile"
 	"rollcall/lbsync/follow"
-	"rollcall/lbsync/internal/live"
 )
 
 // How a running Syncer takes other services.
@@ -38,7 +36,7 @@ func (s *Syncer) SetServices(ctx context.Context, cfg *config.Config) (clashes m
 		return nil, err
 	}
 	for i, t := range s.targets {
-		t.serviceChanges <- changes[i]
+		t.loop.serviceChanges <- changes[i]
 	}
 	clashes = map[string]string{}
 	for _, c := range changes {
@@ -81,66 +79,12 @@ type serviceChange struct {
 	clashes map[string]string // set before done
 }
 
-// changeServices gives a target other services between two rounds.
-func (t *target) changeServices(ctx context.Context, c *serviceChange) error {
-	if slices.Equal(c.servicesOf(c.names), t.wanted.services) {
-		return nil
-	}
-	names, err := t.prepareDriver(ctx, c)
-	if err != nil {
-		return fmt.Errorf("%s: %w", t.conf.Config, err)
-	}
-	services := c.servicesOf(names)
-	t.file.candidate.Drop()
-	t.file.ForgetPools()
-	t.goal = live.Goal{}
-	t.readiness.loading.setApplied(nil)
-	t.wanted.setServices(services)
-	t.settings.planner.SetServices(names, c.cfg)
-	t.balancer.SetServices(services)
-	for _, s := range services {
-		s.Watch(t.poolChanged)
-	}
-	t.wanted.inform(t.conf)
-	t.published.setServices(services, t.balancer.View())
-	t.router.SetServices(services, c.clashes)
-	t.inFile.Replan()
-	return nil
-}
-
 func (c *serviceChange) servicesOf(names []string) []*follow.Service {
 	services := make([]*follow.Service, len(names))
 	for i, name := range names {
 		services[i] = c.follower.Service(name)
 	}
 	return services
-}
-
-// prepareDriver gives the driver the services whose names do not clash, and returns these. After an error it has its previous ones.
-func (t *target) prepareDriver(ctx context.Context, c *serviceChange) (names []string, err error) {
-	options := t.settings.inDriver.Over(c.cfg.Services)
-	if err := t.conf.SetServices(c.names, options); err != nil {
-		return nil, err
-	}
-	conf := t.conf
-	conf.Services = c.names
-	if names, c.clashes = conf.WithoutClashes(ctx, c.cfg); len(names) == len(c.names) {
-		return names, nil
-	}
-	if err := t.conf.SetServices(names, options); err != nil {
-		return nil, errors.Join(err, t.conf.SetServices(namesOf(t.wanted.services), options))
-	}
-	return names, nil
-}
-
-// prefixAt returns the prefix of a service at a second site. The service may have left.
-func (s *Syncer) prefixAt(site, service string) (prefix string, isThere bool) {
-	svc := s.follower.Service(service)
-	if svc == nil {
-		return "", false
-	}
-	remote, prefix, _ := svc.RemoteSite()
-	return prefix, remote == site
 }
 
 func namesOf(services []*follow.Service) []string {

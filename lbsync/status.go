@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/routes"
 	"rollcall/lbsync/refused"
 )
 
@@ -65,6 +65,9 @@ type TargetStatus struct {
 	IncompleteReason string `json:"unseen,omitempty"`
 }
 
+// RouteStatus is what a balancer does with the routes.
+type RouteStatus = routes.Status
+
 // ReloadStatus is one reload.
 type ReloadStatus struct {
 	At     time.Time     `json:"at"`
@@ -105,32 +108,16 @@ func (s *Syncer) Status() Status {
 		out.Services = append(out.Services, one)
 	}
 	for _, t := range s.targets {
-		out.Targets = append(out.Targets, t.status())
+		out.Targets = append(out.Targets, t.reports.status())
 	}
 	return out
-}
-
-// status returns that of the target, with a verdict on each server.
-func (t *target) status() TargetStatus {
-	status, balancers := t.published.snapshotStatus(), map[string]*hoststate.Balancer{}
-	status.Routes = t.router.Status()
-	for _, r := range t.reports("") {
-		balancers[r.Service] = new(hoststate.NewBalancer(r))
-	}
-	for i := range status.Servers {
-		if s := &status.Servers[i]; balancers[s.Service] != nil {
-			v := balancers[s.Service].At(s.Addr)
-			s.Traffic, s.TrafficReason, s.TrafficText = string(v.State()), string(v.Reason), v.String()
-		}
-	}
-	return status
 }
 
 // ignoredChecks says that balancers send requests also to servers of a service that fail their checks, and why; empty if none does.
 func (s *Syncer) ignoredChecks(service string) string {
 	var reasons []string
 	for _, t := range s.targets {
-		if reason := t.driver.IgnoredChecks()[service]; reason != "" && !slices.Contains(reasons, reason) {
+		if reason := t.reports.ignoredChecks()[service]; reason != "" && !slices.Contains(reasons, reason) {
 			reasons = append(reasons, reason)
 		}
 	}

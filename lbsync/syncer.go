@@ -3,11 +3,13 @@ package lbsync
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -96,6 +98,11 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 	if s.follower, err = follow.New(cfg, followed); err != nil {
 		return nil, err
 	}
+	s.certs, err = s.newCertificates(cfg, o)
+	if err != nil {
+		return nil, err
+	}
+	with := common{Options: o, name: s.name, cfg: cfg, follower: s.follower, certs: s.certs, expected: s.expectedServices}
 	for _, conf := range o.Targets {
 		var services []*follow.Service
 		for _, name := range conf.Services {
@@ -105,18 +112,42 @@ func New(cfg *config.Config, o Options) (*Syncer, error) {
 			}
 			services = append(services, svc)
 		}
-		t := newTarget(conf, services, o)
-		t.expected = s.expectedServices
-		s.addRouter(t, cfg, o)
-		s.addSettings(t, cfg)
-		if err := s.addCertificates(t, cfg, o); err != nil {
-			return nil, err
-		}
+		t := newTarget(conf, services, with)
 		s.targets = append(s.targets, t)
+		if t.router != nil {
+			s.routers = append(s.routers, t.router)
+		}
 	}
 	s.feeds = s.newFeeds(cfg, o)
 	s.reporting = s.newReporting(cfg, o)
 	return s, nil
+}
+
+// newCertificates returns nil unless the load balancer has joined, and some target takes certificates for visitors.
+func (s *Syncer) newCertificates(cfg *config.Config, o Options) (*certs.Manager, error) {
+	if s.follower.Certificates == nil || !slices.ContainsFunc(o.Targets, func(t Target) bool { return t.Certificates != nil }) {
+		return nil, nil
+	}
+	dir, err := filepath.Abs(filepath.Join(filepath.Dir(cfg.TLS.CACert), "https"))
+	if err != nil {
+		return nil, err
+	}
+	isOff := cfg.HTTPS != nil && !*cfg.HTTPS
+	return certs.NewManager(certs.Options{
+		Dir: certs.Dir(dir), Registry: s.follower.Certificates, IsOff: isOff, Delays: o.Timing, Log: o.Logger,
+	}), nil
+}
+
+// expectedServices implements [routes.Options].Expected.
+func (s *Syncer) expectedServices() (names []string, unlisted bool) {
+	configured := *s.configured.Load()
+	directories, isComplete := s.follower.Directories()
+	for _, name := range directories {
+		if _, isService := configured[name]; !isService {
+			names = append(names, name)
+		}
+	}
+	return names, !isComplete
 }
 
 // instanceName returns the configured name, or the host's name if it is valid in a key, or "lbsync".
@@ -161,12 +192,7 @@ func (s *Syncer) start() (release func(), err error) {
 		}
 	}
 	for _, t := range s.targets {
-		saved, r, err := t.file.start()
-		t.settings.useSaved(saved)
-		t.wanted.useSaved(saved)
-		t.noteSaved(saved)
-		t.readiness.noteSaved(saved)
-		t.wanted.savedIsBehind = t.file.isAheadOf(saved)
+		r, err := t.start()
 		if err != nil {
 			release()
 			return nil, err
@@ -182,6 +208,17 @@ func (s *Syncer) start() (release func(), err error) {
 		releases = append(releases, r)
 	}
 	return release, nil
+}
+
+// settingsFiles returns where the settings are saved: with each copy of the pools, so that no restart has one without the other.
+func (s *Syncer) settingsFiles() (paths []string) {
+	for _, t := range s.targets {
+		paths = append(paths, t.file.SettingsPaths()...)
+	}
+	if s.feeds.saver != nil {
+		paths = append(paths, s.feeds.saver.file.SettingsPath())
+	}
+	return paths
 }
 
 // Errors for files that lbsync leaves alone.
@@ -223,31 +260,31 @@ func (s *Syncer) Run(ctx context.Context) error {
 	keeping, stop := context.WithCancel(context.WithoutCancel(ctx)) // until the last round has ended
 	defer stop()
 	for _, t := range s.targets {
-		group.Go(func() { t.run(ctx) })
-		group.Go(func() { t.settings.reporter.Run(ctx, s.reporting.bySite[""]) })
-		group.Go(func() { s.countTraffic(ctx, t) })
-		if t.conf.Probed != nil {
-			group.Go(func() { t.published.probes.Run(ctx, t.published.changed) })
-		}
-		keepers.Go(func() { t.watchDisks(keeping, s.stateDir) })
-		keepers.Go(func() { t.driver.KeepServing(keeping, t.log) })
-	}
-	for _, r := range s.routers {
-		group.Go(func() { r.Run(ctx, s.reporting.bySite[""]) })
+		group.Go(func() { t.run(ctx, s.reporting.own()) })
+		keepers.Go(func() { t.keep(keeping, s.stateDir) })
 	}
 	if s.certs != nil {
 		group.Go(func() {
-			err = s.certs.Run(ctx, s.reporting.bySite[""])
+			err = s.certs.Run(ctx, s.reporting.own())
 			cancel()
 		})
 	}
-	group.Go(func() { s.feeds.run(ctx, s.reporting.bySite[""]) })
+	group.Go(func() { s.feeds.run(ctx, s.reporting.own()) })
 	group.Go(func() { s.follower.Run(ctx) })
 	group.Go(func() { s.reporting.run(ctx) })
 	group.Wait()
 	s.reporting.leave(ctx, s.targets)
 	s.flush(ctx)
 	return err
+}
+
+// flush lets a slow disk finish before the process exits.
+func (s *Syncer) flush(ctx context.Context) {
+	dirs := []string{s.stateDir}
+	for _, t := range s.targets {
+		dirs = append(dirs, t.disks.directories()...)
+	}
+	stall.Await(flushDeadline(ctx), dirs...)
 }
 
 // Once lists every prefix once, updates every target, and returns all errors, [ErrNoServers] included. An error of one
@@ -263,14 +300,14 @@ func (s *Syncer) Once(ctx context.Context) error {
 		s.certs.Once(ctx)
 	}
 	for _, t := range s.targets {
-		errs = append(errs, t.once(ctx))
+		errs = append(errs, t.loop.once(ctx))
 	}
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
 // SetSettingsFault tells the registry what is wrong with the settings on the disk; empty for nothing. Any goroutine may call it.
 func (s *Syncer) SetSettingsFault(fault string) {
-	if own := s.reporting.bySite[""]; own != nil && own.SetSettingsFault(fault) {
+	if own := s.reporting.own(); own != nil && own.SetSettingsFault(fault) {
 		notify.Wake(s.reporting.changed)
 	}
 }
@@ -304,6 +341,14 @@ func (s *Syncer) pools() (pools []pool.Pool, known bool) {
 	return pools, known
 }
 
+// Certificates returns the certificates that visitors get, by name. It returns nil unless lbsync installs them on this machine.
+func (s *Syncer) Certificates() map[string]*x509.Certificate {
+	if s.certs == nil {
+		return nil
+	}
+	return s.certs.Served()
+}
+
 // Succeed makes a Syncer go on where a previous one has stopped, as far as both have the same services and files: pools are known at
 // once, a balancer that runs the right file is left alone, and held hosts stay as long as they would have. Call it when the previous
 // one's Run has returned, and before that of this one. The previous one can still be asked for what it knows.
@@ -313,11 +358,11 @@ func (s *Syncer) Succeed(previous *Syncer) {
 	for _, t := range s.targets {
 		i := slices.IndexFunc(previous.targets, func(f *target) bool { return f.file.Is(t.file.File) && f.conf.Driver.Kind() == t.conf.Driver.Kind() })
 		if i >= 0 {
-			t.succeed(previous.targets[i])
+			t.inherit(previous.targets[i])
 		} else {
 			added = append(added, t)
 		}
-		notify.Wake(t.poolChanged) // The pools may be known already.
+		t.wake() // The pools may be known already.
 	}
 	for _, t := range added {
 		t.readiness.isExtra = len(added) < len(s.targets)

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"regexp"
 	"slices"
-	"sync/atomic"
 
 	"rollcall/internal/model/pool"
 	"rollcall/lbsync/configfile"
@@ -26,8 +26,6 @@ type targetFile struct {
 	isInterrupted bool
 	// inherited is the text of an earlier run, if that has not saved it as the last good one.
 	inherited []byte
-	// first is the text at the start of the process. Any goroutine may read it.
-	first atomic.Pointer[[]byte]
 }
 
 func openTargetFile(conf *Target, routes routeRenderer, o Options, log *slog.Logger) *targetFile {
@@ -71,7 +69,6 @@ func (f *targetFile) start() (saved map[string]configfile.SavedPool, release fun
 	if saved, release, err = f.Start(); !f.Has(f.LastGood()) {
 		f.inherited = f.Text()
 	}
-	f.first.CompareAndSwap(nil, new(f.Text()))
 	return saved, release, err
 }
 
@@ -168,6 +165,17 @@ const placeholderServer = "127.0.0.1:1"
 
 // serverAddress matches an address in the line of a server, for both load balancers and in most templates.
 var serverAddress = regexp.MustCompile(`(?m)^\s*server\s+(?:\S+\s+)?((?:[\d.]+|\[[\da-f:.]+\]):\d+)`)
+
+// serversOf returns the hosts in a file of lbsync.
+func serversOf(file []byte) (all []netip.AddrPort) {
+	for _, match := range serverAddress.FindAllSubmatch(file, -1) {
+		address, err := netip.ParseAddrPort(string(match[1]))
+		if err == nil && address.String() != placeholderServer {
+			all = append(all, address)
+		}
+	}
+	return all
+}
 
 // isAheadOf reports whether the file in place has a server that the saved state lacks, because that was lost or is outdated.
 func (f *targetFile) isAheadOf(saved map[string]configfile.SavedPool) bool {

@@ -109,13 +109,13 @@ var initTests = [][]string{{"./lbsync/setup", "-count=1", "-failfast", "-run", "
 
 // churnMutants break the batching of nginx's reloads.
 var churnMutants = []mutant{
-	{"failover: a reload lacks the new host", "lbsync/targetinstall.go", "case t.reloadMissesFailover(ctx):", "case false:"},
-	{"failover: the outdated file is installed", "lbsync/targetinstall.go", "if t.reloadMissesFailover(ctx) {", "if false {"},
-	{"failover: flapping prevents a reload", "lbsync/targetinstall.go", "t.schedule.isRebuilt = true", ""},
-	{"failover: only the first is noticed", "lbsync/target.go", "t.schedule.isRebuilt = false", ""},
+	{"failover: a reload lacks the new host", "lbsync/loop.go", "case l.reloadMissesFailover(ctx):", "case false:"},
+	{"failover: the outdated file is installed", "lbsync/loop.go", "if l.reloadMissesFailover(ctx) {", "if false {"},
+	{"failover: flapping prevents a reload", "lbsync/loop.go", "l.schedule.isRebuilt = true", ""},
+	{"failover: only the first is noticed", "lbsync/loop.go", "l.schedule.isRebuilt = false", ""},
 	{"failover: a held host counts", "lbsync/internal/live/failover.go", " && snap.Standing.Registrations[s.Addr] == 0", ""},
 	{"failover: it waits for the gap", "lbsync/internal/live/balancer.go", "if isFailover(b.applied, b.goal) {", "if false {"},
-	{"failover: it waits for quiet", "lbsync/target.go", " && t.wanted.missesFailover() {", " && false {"},
+	{"failover: it waits for quiet", "lbsync/loop.go", " && l.wanted.missesFailover() {", " && false {"},
 	{"failover: the reloads of a minute are used up", "lbsync/internal/live/failover.go", "case n < 2:", "case true:"},
 	{"churn: a dead host waits", "lbsync/internal/live/churn.go",
 		"if b.urgent || h.isAsked(i, goal.Snapshots[i]) {",
@@ -148,7 +148,7 @@ var includeTests = [][]string{{"./lbsync/nginx", "-run", "IsIncluded"}}
 var restartMutants = []mutant{
 	{"restart: a service that still runs loses its member", "lbsync/internal/live/hosts.go", "len(removed) > 0", "len(removed) < 0"},
 	{"restart: backends without a record vanish", "internal/lbsyncd/presumed.go", "if at < 0 {", "if at < 99 {"},
-	{"restart: a rollback goes behind the running file", "lbsync/targetinstall.go", "t.file.acceptInherited(ctx)", "_ = ctx"},
+	{"restart: a rollback goes behind the running file", "lbsync/loop.go", "l.file.acceptInherited(ctx)", "_ = ctx"},
 	{"restart: a file that was never loaded counts as good", "lbsync/targetfile.go", ` || plan.ReloadReason != ""`, ""},
 	{"reload: a cut connection to the master fails it", "lbsync/internal/haproxyapi/master.go", "errors.Is(err, fs.ErrPermission)",
 		"err != fs.ErrClosed"},
@@ -162,7 +162,7 @@ var restartMutants = []mutant{
 	{"removal: the first host loads nothing", "internal/lbsyncd/load.go", " && !s.isRemovalDue(ctx)", ""},
 	{"restart: a revoked host is held", "internal/security/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
-	{"restart: outdated pools replace the file", "lbsync/syncer.go", "= t.file.isAheadOf(saved)", "= false"},
+	{"restart: outdated pools replace the file", "lbsync/target.go", "= t.file.isAheadOf(saved)", "= false"},
 }
 
 var restartTests = [][]string{

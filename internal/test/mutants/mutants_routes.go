@@ -27,7 +27,7 @@ var routeMutants = []mutant{
 	{"routes: a new one does not wait for a listing", "lbsync/internal/routes/router.go", "return found || p.unlisted", "return found"},
 	{"routes: a new one does not wait for its backend", "lbsync/internal/routes/router.go", "plan.expected = append(plan.expected, s.Name)",
 		""},
-	{"routes: a new load balancer lets them wait", "lbsync/syncer.go", "t.noteSaved(saved)", ""},
+	{"routes: a new load balancer lets them wait", "lbsync/target.go", "t.router.SetNew(t.isNew(saved))", ""},
 	{"routes: a restart returns clients to a stopping side", "lbsync/internal/routes/router.go", "r.bypassed = bypassedSides(previous)", ""},
 	{"routes: a failed side is revived with its share", "lbsync/haproxy/sides.go", "w.up > w.open", "false"},
 	{"routes: shares move only with a registry", "lbsync/internal/routes/router.go", "plan.from.Err != nil && !isOnly", "false"},

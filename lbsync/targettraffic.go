@@ -2,13 +2,16 @@ package lbsync
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"sync"
 	"time"
 
 	"rollcall/internal/base/sleep"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/traffic"
 	"rollcall/lbsync/follow"
+	"rollcall/lbsync/internal/publish"
 )
 
 // A TrafficCounter is a [Driver] whose balancer counts requests.
@@ -26,54 +29,63 @@ const (
 	maxTrafficInterval = traffic.TTL / 3
 )
 
-// targetTraffic is what is known of a balancer's traffic. It outlasts a change of lbsync's configuration.
+// targetTraffic counts the requests of a target's load balancer.
 type targetTraffic struct {
+	*trafficHistory
+	counter   TrafficCounter // nil if the load balancer counts nothing
+	header    reports.Header
+	published *published
+	log       *slog.Logger
+}
+
+// trafficHistory is what is known of a balancer's traffic. It outlasts a change of lbsync's configuration.
+type trafficHistory struct {
 	mu    sync.Mutex // guards meter
 	meter traffic.Meter
 
 	publisher traffic.Publisher
 }
 
-func (t *targetTraffic) add(r traffic.Reading) {
+func (t *trafficHistory) add(r traffic.Reading) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.meter.Add(time.Now(), r)
 }
 
-func (t *targetTraffic) stats() map[string]traffic.Stats {
+func (t *trafficHistory) stats() map[string]traffic.Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.meter.Stats(time.Now())
 }
 
-func (t *targetTraffic) services() map[string]traffic.Service {
+func (t *trafficHistory) services() map[string]traffic.Service {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.meter.Services(time.Now())
 }
 
-func (t *targetTraffic) progress(service string) map[netip.AddrPort]traffic.Progress {
+func (t *trafficHistory) progress(service string) map[netip.AddrPort]traffic.Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.meter.Progress(time.Now(), service)
 }
 
-// countTraffic reads a balancer's counters, and passes what they say to the guards and to the registry, until ctx ends.
-func (s *Syncer) countTraffic(ctx context.Context, t *target) {
-	for t.driver.counter != nil && ctx.Err() == nil {
+// count reads a balancer's counters, and passes what they say to the guards and to the registry, until ctx ends. The reporter may be nil.
+func (t *targetTraffic) count(ctx context.Context, to *publish.Reporter) {
+	for t.counter != nil && ctx.Err() == nil {
 		began := time.Now()
-		reading, err := t.driver.counter.ReadTraffic(ctx)
+		reading, err := t.counter.ReadTraffic(ctx)
 		pause := trafficPause(reading, time.Since(began))
 		services := t.published.latestServices()
 		if err == nil {
 			addTimeouts(reading, services)
-			t.traffic.add(reading)
+			t.add(reading)
 		}
 		for _, service := range services {
-			service.SetProgress(t.conf.Config, t.traffic.progress(service.Name))
+			service.SetProgress(t.header.Config, t.progress(service.Name))
 		}
 		if err == nil { // Else the summary expires. The target's status says what is wrong with the balancer.
-			s.publishTraffic(ctx, t)
+			t.publish(ctx, to)
 		}
 		sleep.For(ctx, pause)
 	}
@@ -102,14 +114,13 @@ func trafficPause(r traffic.Reading, took time.Duration) time.Duration {
 	return min(max(trafficInterval, trafficShare*took, time.Duration(servers)*trafficPerServer), maxTrafficInterval)
 }
 
-func (s *Syncer) publishTraffic(ctx context.Context, t *target) {
-	reporter := s.reporting.bySite[""]
-	if reporter == nil || reporter.MemberID(t.conf.Config) == "" {
+func (t *targetTraffic) publish(ctx context.Context, to *publish.Reporter) {
+	if to == nil || to.MemberID(t.header.Config) == "" {
 		return
 	}
-	summary := traffic.Summary{Name: s.name, Config: t.conf.Config, Member: reporter.MemberID(t.conf.Config), Services: t.traffic.services()}
-	failedBefore := t.traffic.publisher.Failing()
-	err := t.traffic.publisher.Publish(ctx, time.Now(), reporter.Put, reporter.Root, summary)
+	summary := traffic.Summary{Name: t.header.Name, Config: t.header.Config, Member: to.MemberID(t.header.Config), Services: t.services()}
+	failedBefore := t.publisher.Failing()
+	err := t.publisher.Publish(ctx, time.Now(), to.Put, to.Root, summary)
 	if err != nil && !failedBefore && ctx.Err() == nil {
 		t.log.Info("failed to publish traffic statistics; the status page will not show them", "error", err)
 	}
