@@ -64,10 +64,12 @@ func (w *waiter) awaitApplied(ctx context.Context) error {
 func (w *waiter) round(v view) wait.Round {
 	service := w.change.Service
 	round := wait.NewRound(v.Roll, func(b setting.Report) wait.Answer { return judge(b, w.question, w.wanted) })
+	var older []wait.Answer
 	for _, b := range v.older(service) {
 		round.Present[b.Identity] = b.hasService
-		round.Answers = append(round.Answers, b.judge(service, w.wanted))
+		older = append(older, b.judge(service, w.wanted))
 	}
+	round.Answers = slices.Insert(round.Answers, len(v.Reports), older...) // The silent ones are named last.
 	for _, a := range v.silentOlder(service) {
 		round.Present[a.Identity] = true
 		round.Answers = append(round.Answers, a)
