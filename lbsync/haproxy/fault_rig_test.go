@@ -119,7 +119,7 @@ func (r *faultRig) launch(t *testing.T) {
 }
 
 func (r *faultRig) master() haproxyapi.Socket {
-	return haproxyapi.Socket{r.conf.MasterSocket, haproxyapi.CommandTimeout}
+	return haproxyapi.NewSocket(r.conf.MasterSocket)
 }
 
 // reloads counts those since HAProxy was started, also the failed ones.

@@ -209,12 +209,12 @@ func (d *Driver) open() error {
 		return fmt.Errorf("master_socket: %w", err)
 	}
 	if d.conf.MasterSocket != "" {
-		d.master = haproxyapi.Socket{d.conf.MasterSocket, haproxyapi.CommandTimeout}
+		d.master = haproxyapi.NewSocket(d.conf.MasterSocket)
 	}
 	keepAlive := func() time.Duration { return keepAliveTime(haproxyconf.Read(d.loading().all()).Sections) }
 	d.old = oldWorkers{master: d.master, watch: newOldWatch(haproxyapi.Socket{Path: d.conf.MasterSocket, Timeout: oldReplyTimeout}, keepAlive)}
 	if d.conf.RuntimeSocket != "" {
-		d.runtime = &haproxyapi.Client{Stats: haproxyapi.Socket{d.conf.RuntimeSocket, haproxyapi.CommandTimeout}.NewConnection, Master: d.master}
+		d.runtime = &haproxyapi.Client{Stats: haproxyapi.NewSocket(d.conf.RuntimeSocket).NewConnection, Master: d.master}
 	}
 	if f.template, f.source, err = loadTemplate(d.conf.Template, f.builtInText()); err != nil {
 		return err

@@ -110,7 +110,7 @@ func (o *oldWatch) startReads(ctx context.Context, list []haproxyapi.Process) ma
 	for _, p := range list {
 		w := o.workers[p.PID]
 		if w == nil {
-			to := &oldSender{worker: haproxyapi.Worker{o.master, p.PID}, turn: make(chan struct{}, 1), slots: o.slots}
+			to := &oldSender{worker: haproxyapi.Worker{Master: o.master, PID: p.PID}, turn: make(chan struct{}, 1), slots: o.slots}
 			w = &watchedWorker{latest: oldWorker{to: to}, seenAt: now}
 			o.workers[p.PID] = w
 		}

@@ -89,7 +89,7 @@ func TestCommandsToAnExitedWorker(t *testing.T) {
 	}
 	for i := range 600 { // Only some commands leak a connection, and fewer on a busy machine.
 		more := []string{haproxyapi.CmdInfo}[:i%2]
-		if _, err := (haproxyapi.Worker{lateCloser{t, r}, pid}).Send(t.Context(), haproxyapi.CmdInfo, more...); err != nil {
+		if _, err := (haproxyapi.Worker{Master: lateCloser{t, r}, PID: pid}).Send(t.Context(), haproxyapi.CmdInfo, more...); err != nil {
 			t.Fatalf("command %d: %v", i, err)
 		}
 	}

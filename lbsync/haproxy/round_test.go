@@ -83,7 +83,7 @@ func (r *liveRig) reloadAsOperator(t *testing.T) {
 		t.Fatal(err)
 	}
 	lbtest.Eventually(t, waitLimit, "the previous worker stops", func() bool {
-		info, _ := haproxyapi.Worker{r.driver.master, previous}.Send(t.Context(), haproxyapi.CmdInfo)
+		info, _ := haproxyapi.Worker{Master: r.driver.master, PID: previous}.Send(t.Context(), haproxyapi.CmdInfo)
 		return strings.Contains(info, haproxyapi.InfoStopping) || syscall.Kill(previous, 0) != nil
 	})
 	if r.afterReload != nil {

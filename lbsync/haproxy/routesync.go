@@ -277,7 +277,7 @@ func (m *routeMap) lookUp(ctx context.Context, to haproxyapi.Sender, key string,
 	}
 	switch found := lookupResult.FindStringSubmatch(reply); {
 	case found == nil:
-		return &haproxyapi.ReplyError{command, reply}
+		return &haproxyapi.ReplyError{Command: command, Reply: reply}
 	case found[1] == key:
 		values[key] = found[2]
 	default:
@@ -296,7 +296,7 @@ func readMap(ctx context.Context, to haproxyapi.Sender, path string) (map[string
 	case strings.HasPrefix(reply, "Unknown map identifier"):
 		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/route-rules.md", path)
 	case reply != "\n" && (!strings.HasPrefix(reply, "0x") || !strings.HasSuffix(reply, "\n\n")):
-		return nil, &haproxyapi.ReplyError{command, reply}
+		return nil, &haproxyapi.ReplyError{Command: command, Reply: reply}
 	}
 	values := make(map[string]string, strings.Count(reply, "\n"))
 	for row := range strings.Lines(reply) {

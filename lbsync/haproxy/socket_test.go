@@ -66,7 +66,7 @@ func TestSocketOfSomethingElse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := driverOf(t, fakeSocket(t, talk))
-			d.runtime.Stats = haproxyapi.Socket{d.conf.RuntimeSocket, 300 * time.Millisecond}.NewConnection
+			d.runtime.Stats = haproxyapi.Socket{Path: d.conf.RuntimeSocket, Timeout: 300 * time.Millisecond}.NewConnection
 			ctx, cancel := context.WithTimeout(t.Context(), syncTimeout-time.Second)
 			defer cancel()
 			if live, err := d.Sync(ctx, renderOne(t, d)); err == nil || ctx.Err() != nil {

@@ -127,7 +127,7 @@ func (r *liveRig) launch(t *testing.T) {
 	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
 		_, _, err := r.driver.runtime.Ask(t.Context())
 		// The master executes itself again after its start, and does not answer until then.
-		_, masterErr := haproxyapi.ReadProcesses(t.Context(), haproxyapi.Socket{filepath.Join(r.dir, "m.sock"), haproxyapi.CommandTimeout})
+		_, masterErr := haproxyapi.ReadProcesses(t.Context(), haproxyapi.NewSocket(filepath.Join(r.dir, "m.sock")))
 		return err == nil && masterErr == nil
 	})
 }

@@ -77,7 +77,7 @@ func TestTraffic(t *testing.T) {
 	writeFile(t, conf.Config, text.String())
 	lbtest.Start(t, lbtest.Program(t, "haproxy"), "-f", conf.Config)
 	d := &Driver{conf: conf, outliers: newOutlierKeeper(nil)}
-	d.runtime = &haproxyapi.Client{Stats: haproxyapi.Socket{dir + "/s", haproxyapi.CommandTimeout}.NewConnection}
+	d.runtime = &haproxyapi.Client{Stats: haproxyapi.NewSocket(dir + "/s").NewConnection}
 	var first traffic.Reading
 	lbtest.Eventually(t, waitLimit, "HAProxy answers", func() bool {
 		var err error
@@ -212,7 +212,7 @@ func startRetrying(t *testing.T, servers string) (d *Driver, url string) {
 	t.Helper()
 	dir, bind := lbtest.ShortDir(t), "127.0.0.1:"+lbtest.FreePort(t)
 	d = &Driver{conf: Settings{Config: dir + "/haproxy.cfg", Services: []string{"web"}, Retry: true}, outliers: newOutlierKeeper(nil)}
-	d.runtime = &haproxyapi.Client{Stats: haproxyapi.Socket{dir + "/s", haproxyapi.CommandTimeout}.NewConnection}
+	d.runtime = &haproxyapi.Client{Stats: haproxyapi.NewSocket(dir + "/s").NewConnection}
 	base := lbtest.HAProxy{Socket: dir + "/s", Global: []string{"maxconn 200"}, Defaults: []string{"balance roundrobin"}}
 	writeFile(t, d.conf.Config, fmt.Sprintf("%sfrontend f\n bind %s\n default_backend web\nbackend web\n %s\n%s",
 		base.Text(), bind, strings.Join((&renderer{conf: &d.conf}).withRetries([]string{redispatch}, "web", config.Balancing{}), "\n "), servers))

@@ -8,6 +8,11 @@ var fleetMutants = []mutant{
 	{"fleet: a replica is a healthy host", "internal/model/hoststate/healthy.go", " && v.Reason != Replica\n", "\n"},
 	{"fleet: a replica takes the primary's requests", "internal/model/hoststate/healthy.go", "return v.Healthy() || v.State() == Active",
 		"return v.InService() || v.State() == Active"},
+	{"fleet: a refusal ends a wait before the others have answered", "internal/fleet/wait/round.go", " && !has(Pending)", ""},
+	{"fleet: a wait overlooks a load balancer that vanishes", "internal/fleet/wait/round.go",
+		"all[IdentityOf(r.Head())] = true", "all[IdentityOf(r.Head())] = false"},
+	{"fleet: a placeholder is too old for settings", "internal/model/reports/member.go", "m.Ended = false",
+		"m.Ended = false\nm.Settings = false"},
 	{"fleet: an unreadable report is skipped", "internal/fleet/snapshot/balancers.go", `if err != nil && dir == "" {`, "if err != nil {"},
 	{"fleet: a node reads only the default reports", "internal/server/node/elsewhere.go", "	return e.dirs\n", "	return nil\n"},
 	{"fleet: a new host replaces no missing one", "internal/fleet/snapshot/history.go", "c.Replaced}", "false}"},
@@ -31,6 +36,6 @@ var fleetMutants = []mutant{
 }
 
 var fleetTests = [][]string{
-	{"./internal/model/hoststate", "./internal/fleet/snapshot", "./internal/fleet/status", "-count=1"},
+	{"./internal/model/hoststate", "./internal/fleet/snapshot", "./internal/fleet/status", "./internal/ops", "-count=1"},
 	{"./cmd/registry", "-count=1", "-run", "TestGolden|TestUnreadableReport|TestReplicaIs|TestMachineIsDown|TestUndrainBy|TestReportsElsewhere|TestPoolHas"},
 }

@@ -103,7 +103,7 @@ func TestNothingQuotesAPayload(t *testing.T) {
 			if strings.Contains(text, "\n\nSECRET") {
 				t.Errorf("%s: a line of the payload was sent as a command", name)
 			}
-			io.WriteString(conn, "\n> \n> "+c.reply)
+			_, _ = io.WriteString(conn, "\n> \n> "+c.reply) // The client sees what is missing.
 		})
 		r := &Round{conn: Socket{path, time.Second}.NewConnection(), isConnected: true}
 		reply, err := r.SendPayload(t.Context(), "set ssl cert a.pem", c.payload)

@@ -57,6 +57,9 @@ type Socket struct {
 	Timeout time.Duration // of one command
 }
 
+// NewSocket returns one with the usual time limit.
+func NewSocket(path string) Socket { return Socket{path, CommandTimeout} }
+
 // Send uses a connection of its own. A reply is complete if HAProxy has closed the connection and the last line has its end.
 func (s Socket) Send(ctx context.Context, command string, more ...string) (string, error) {
 	commands := append([]string{command}, more...)
