@@ -130,7 +130,7 @@ func readReplies(conn io.Reader, skip, count int) (string, error) {
 		ends = append(ends, end)
 	}
 	if end != buffer.Len() {
-		return "", errors.New("unexpected text after the response")
+		return "", errExtraText
 	}
 	var replies strings.Builder
 	replies.Grow(end)

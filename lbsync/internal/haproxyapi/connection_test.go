@@ -92,12 +92,12 @@ func TestReadReplies(t *testing.T) {
 // HAProxy repeats the lines of a payload that it has taken for commands. They can be a private key.
 func TestNothingQuotesAPayload(t *testing.T) {
 	const echo = "+ + Unknown command: 'SECRET', but maybe\n'SECRET'\n\n> "
-	for name, c := range map[string]struct{ payload, reply string }{
-		"an echo":       {"SECRET\n", echo},
-		"two echoes":    {"SECRET\nSECRET\n", echo + echo},
-		"no reply":      {"SECRET\n", ""},
-		"an empty line": {"a\n\nSECRET\n", echo},
-		"an open line":  {"SECRET", echo},
+	for name, c := range map[string]struct{ payload, reply, want string }{ // An empty want is an error.
+		"an echo":       {"SECRET\n", echo, "Unknown command\n"},
+		"two echoes":    {"SECRET\nSECRET\n", echo + echo, "Unknown command\n"},
+		"no reply":      {"SECRET\n", "", ""},
+		"an empty line": {"a\n\nSECRET\n", echo, ""},
+		"an open line":  {"SECRET", echo, ""},
 	} {
 		path := serve(t, func(conn net.Conn, text string) {
 			if strings.Contains(text, "\n\nSECRET") {
@@ -108,7 +108,7 @@ func TestNothingQuotesAPayload(t *testing.T) {
 		r := &Round{conn: Socket{path, time.Second}.NewConnection(), isConnected: true}
 		reply, err := r.SendPayload(t.Context(), "set ssl cert a.pem", c.payload)
 		got := fmt.Sprint(reply, err)
-		if strings.Contains(got, "SECRET") || err == nil && reply != "Unknown command\n" || r.isConnected && err == nil {
+		if strings.Contains(got, "SECRET") || reply != c.want || (err != nil) != (c.want == "") || r.isConnected && err == nil {
 			t.Errorf("%s: got %q, and the connection is open: %t", name, got, r.isConnected)
 		}
 	}

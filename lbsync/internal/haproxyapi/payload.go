@@ -2,6 +2,7 @@ package haproxyapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -11,6 +12,12 @@ const unknownCommand = "Unknown command"
 
 // WithPayload returns a command as it is sent with a payload. It must fit into HAProxy's buffer.
 func WithPayload(command, payload string) string { return command + " <<\n" + payload }
+
+// TakesPayloads reports whether the round is at the stats socket. At the master's, it does not.
+func (r *Round) TakesPayloads() bool {
+	_, isAtStats := r.conn.(*statsConnection)
+	return isAtStats
+}
 
 // SendPayload sends a command with some lines, such as a certificate with its private key. Neither the reply nor an error quotes them.
 func (r *Round) SendPayload(ctx context.Context, command, payload string) (string, error) {
@@ -23,15 +30,15 @@ func (r *Round) SendPayload(ctx context.Context, command, payload string) (strin
 	}
 	conn, isAtStats := r.conn.(*statsConnection)
 	if !isAtStats {
-		return "", fmt.Errorf("%s: HAProxy does not listen at its runtime socket; reload it", command)
+		return "", fmt.Errorf("%s: a payload needs HAProxy's runtime socket", command)
 	}
 	if err := r.connect(ctx); err != nil {
 		return "", err
 	}
 	defer r.Disconnect() // More echoes may follow, and must not become the reply to the next command.
 	reply, err := conn.exchange(ctx, command, []string{text})
-	if before, _, isEcho := strings.Cut(reply, unknownCommand); isEcho {
-		reply = before + unknownCommand + "\n"
+	if errors.Is(err, errExtraText) || strings.Contains(reply, unknownCommand) { // Each line has got a reply.
+		return unknownCommand + "\n", nil
 	}
 	return strings.TrimLeft(reply, "+ \n"), err // HAProxy prompts for each line.
 }

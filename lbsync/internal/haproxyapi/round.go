@@ -11,7 +11,7 @@ import (
 	"rollcall/internal/base/sleep"
 )
 
-// MaxRounds is how often a round is tried while reloads replace its worker. After that, lbsync applies a change by a reload of its own.
+// MaxRounds is how often a round is tried while reloads replace its worker.
 const MaxRounds = 5
 
 // A Client opens rounds with the worker that serves. It is safe for concurrent use.

@@ -43,6 +43,7 @@ var (
 	// ErrNotRunning means that no process listens at a socket, or that no worker serves.
 	ErrNotRunning = errors.New("HAProxy is not responding")
 	errLongReply  = fmt.Errorf("response exceeds %d bytes", maxReply)
+	errExtraText  = errors.New("unexpected text after the response")
 	errTruncated  = errors.New("truncated response")
 )
 

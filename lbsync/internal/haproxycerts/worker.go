@@ -25,6 +25,7 @@ const (
 
 var (
 	errTooLarge = errors.New("a certificate is too large for HAProxy's socket")
+	errNoSocket = errors.New("only the master's socket answers")
 	errBlocked  = errors.New("another transaction is open")
 )
 
@@ -136,6 +137,8 @@ func (w *worker) installAll(ctx context.Context, st *store, files []certs.File, 
 			v.refused[f.Name] = err.Error()
 		case errors.Is(err, errTooLarge):
 			v.reloadReason = fmt.Sprintf("the certificate for %s is too large for HAProxy's socket (tune.bufsize)", f.Name)
+		case errors.Is(err, errNoSocket):
+			v.reloadReason = fmt.Sprintf("HAProxy has lost its runtime socket, which the certificate for %s needs", f.Name)
 		case err != nil && !errors.Is(err, errBlocked):
 			return err
 		}
@@ -149,11 +152,11 @@ func (w *worker) install(ctx context.Context, st *store, f orderedFile) error {
 	if isLoaded && w.isInOrder(f) {
 		return nil
 	}
-	if len(haproxyapi.WithPayload(setCommand(f.File))) > w.config.bufferSize()-bufferReserve {
+	if err := w.checkSendable(st, f.File); err != nil {
 		if isLoaded {
 			return nil // A reload would not change the order.
 		}
-		return errTooLarge
+		return err
 	}
 	if err := w.endTransaction(ctx, st); err != nil {
 		return err
@@ -163,6 +166,17 @@ func (w *worker) install(ctx context.Context, st *store, f orderedFile) error {
 	}
 	w.commits++
 	w.loaded[f.Path] = loaded{id: f.id, commit: w.commits}
+	return nil
+}
+
+// checkSendable returns why only a reload can bring a file to the worker.
+func (w *worker) checkSendable(st *store, f certs.File) error {
+	switch {
+	case !st.round.TakesPayloads():
+		return errNoSocket
+	case len(haproxyapi.WithPayload(setCommand(f))) > w.config.bufferSize()-bufferReserve:
+		return errTooLarge
+	}
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/haproxycerts"
+	"rollcall/lbsync/lbtest"
 )
 
 var many = flag.Int("certificates", 60, "how many TestManyCertificates installs")
@@ -301,4 +303,23 @@ func TestManyCertificates(t *testing.T) {
 	r.apply()
 	r.apply()
 	r.visitAll()
+}
+
+// After some failed reloads, HAProxy 3.1 and later serve without the runtime socket.
+func TestLostRuntimeSocket(t *testing.T) {
+	t.Parallel()
+	r := newRig(t).start()
+	r.put("a.test", issue("a.test"))
+	r.applyByReload()
+	r.ok(os.Remove(r.dir + "/admin.sock"))
+	if outcome := r.sync(); outcome.ReloadReason != "" || outcome.Process == "" {
+		t.Errorf("without a change: %+v", outcome)
+	}
+	added := r.put("b.test", issue("b.test"))
+	r.contains(r.sync().ReloadReason, "lost its runtime socket")
+	verify, err := r.target.Driver.Reload(t.Context())
+	r.ok(err)
+	r.ok(verify(t.Context()))
+	r.apply()
+	lbtest.Eventually(t, waitLimit, "visitors get the certificate", func() bool { return r.served("b.test") == https.IDOf(added.Chain) })
 }
