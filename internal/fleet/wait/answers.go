@@ -82,7 +82,7 @@ func Silent(m reports.Member) Answer {
 	return Answer{Identity: IdentityOf(reports.HeaderOf(m)), Outcome: Unknown, Text: silence.String()}
 }
 
-// unmet returns the answers that keep a wait from succeeding, and whether all of those are unknown.
+// unmet returns the answers that keep a wait from succeeding, and whether none of those is known.
 func unmet(answers []Answer) (open []Answer, areUnknown bool) {
 	open = slices.DeleteFunc(slices.Clone(answers), Answer.IsMet)
 	return open, !slices.ContainsFunc(open, func(a Answer) bool { return !a.IsUnknown() })

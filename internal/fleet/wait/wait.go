@@ -1,6 +1,6 @@
 // Package wait waits until all load balancers have confirmed something. It follows the registry, asks the load balancers for new reports,
 // and remembers those that vanish. [Host] waits for a host. A [Rollout] waits for a change of a topic, whose package supplies
-// a [Round] of answers.
+// a [Tally] of answers.
 //
 // A wait ends on evidence from every load balancer, never on silence or elapsed time. Drains and agents' departures carry an id, which
 // lbsync repeats in its report once it has applied them. The command that has made one waits for that id. Other waits for a host write

@@ -22,15 +22,15 @@ func (o Operator) await(ctx context.Context, v view, goals []goal, limit time.Du
 			return wait.Standing{}, err
 		}
 		v = next
-		var round wait.Round
+		var tally wait.Tally
 		if len(goals) == 0 {
-			round, achieved = v.roundOfBalancers()
+			tally, achieved = v.tallyOfBalancers()
 		} else {
-			round, achieved = v.roundOf(goals)
+			tally, achieved = v.tallyOf(goals)
 		}
-		round.Present = v.present()
-		round.IsQuiet = true
-		return rollout.Judge(ctx, round), nil
+		tally.Present = v.present()
+		tally.IsQuiet = true
+		return rollout.Judge(ctx, tally), nil
 	})
 	if err != nil {
 		return err
@@ -53,12 +53,12 @@ func (v view) present() map[wait.Identity]bool {
 	return all
 }
 
-// roundOf also returns a line for all that is achieved. After one name has failed, the wait continues for those that are pending.
-func (v view) roundOf(goals []goal) (round wait.Round, achieved []string) {
+// tallyOf also returns a line for all that is achieved. After one name has failed, the wait continues for those that are pending.
+func (v view) tallyOf(goals []goal) (tally wait.Tally, achieved []string) {
 	var successes, warnings remarks
 	for _, g := range goals {
 		for _, f := range v.judge(g) {
-			round.Answers = append(round.Answers, wait.Answer{Outcome: f.outcome, Text: f.text, About: string(g.name)})
+			tally.Answers = append(tally.Answers, wait.Answer{Outcome: f.outcome, Text: f.text, About: string(g.name)})
 			switch f.outcome {
 			case wait.Met:
 				successes.add(g.name, f.text)
@@ -75,8 +75,8 @@ func (v view) roundOf(goals []goal) (round wait.Round, achieved []string) {
 	for _, line := range warnings.lines() {
 		achieved = append(achieved, "Warning:  "+line)
 	}
-	round.Explain = func(unmet []wait.Answer) (string, []string) { return explain(goals, unmet) }
-	return round, achieved
+	tally.Explain = func(unmet []wait.Answer) (string, []string) { return explain(goals, unmet) }
+	return tally, achieved
 }
 
 // explain lists the names that lack their goal, and has a line for each cause.
@@ -98,8 +98,8 @@ func explain(goals []goal, unmet []wait.Answer) (reasons string, details []strin
 	return "check " + list(slices.Compact(names)), details
 }
 
-// roundOfBalancers asks whether the load balancers are ready for certificates.
-func (v view) roundOfBalancers() (round wait.Round, achieved []string) {
+// tallyOfBalancers asks whether the load balancers are ready for certificates.
+func (v view) tallyOfBalancers() (tally wait.Tally, achieved []string) {
 	var lines []string
 	for _, b := range v.balancers() {
 		a := wait.Answer{Identity: wait.Identity{Name: b.Name}, Outcome: wait.Met, Text: b.Error}
@@ -116,9 +116,9 @@ func (v view) roundOfBalancers() (round wait.Round, achieved []string) {
 			a.Outcome = wait.Stalled
 			lines = append(lines, b.Lines...)
 		}
-		round.Answers = append(round.Answers, a)
+		tally.Answers = append(tally.Answers, a)
 	}
-	round.IfNone = noReports
-	round.Explain = func(unmet []wait.Answer) (string, []string) { return wait.Join(unmet), lines }
-	return round, achieved
+	tally.IfNone = noReports
+	tally.Explain = func(unmet []wait.Answer) (string, []string) { return wait.Join(unmet), lines }
+	return tally, achieved
 }

@@ -97,7 +97,7 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 		if err != nil {
 			return wait.Standing{}, err
 		}
-		s := w.Judge(ctx, w.round(v, id, change))
+		s := w.Judge(ctx, w.tally(v, id, change))
 		if s.Reasons == "" {
 			s.Reasons, err = w.lacksCheck(ctx)
 		}
@@ -116,19 +116,19 @@ func (w *waiter) awaitApplied(ctx context.Context, change Change) error {
 	return err
 }
 
-// round judges the reports, and prints their new warnings.
-func (w *waiter) round(v *snapshot.Routes, question string, change Change) wait.Round {
-	round := wait.NewRound(v.Roll, func(b route.Report) wait.Answer { return judge(b, question, w.wanted) })
-	round.Conflict = overwritten(v, change)
-	round.IfNone = "no load balancer takes routes; see " + DocTurnOn
-	round.IfUnrelated = "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits
+// tally judges the reports, and prints their new warnings.
+func (w *waiter) tally(v *snapshot.Routes, question string, change Change) wait.Tally {
+	tally := wait.NewTally(v.Roll, func(b route.Report) wait.Answer { return judge(b, question, w.wanted) })
+	tally.Conflict = overwritten(v, change)
+	tally.IfNone = "no load balancer takes routes; see " + DocTurnOn
+	tally.IfUnrelated = "no load balancer lists the domain and service below routes in its lbsync.yaml; see " + docLimits
 	for _, b := range v.Reports {
 		fault := b.FaultOf(change.Name)
-		if fault.Reason.IsWarning() && round.Conflict == "" {
+		if fault.Reason.IsWarning() && tally.Conflict == "" {
 			w.PrintOnce(fmt.Sprintf("Warning:  %s: %s", b.Balancer(), fault))
 		}
 	}
-	return round
+	return tally
 }
 
 // overwritten says what the registry has in place of a change; empty if it has the change.

@@ -66,7 +66,7 @@ func TestEachEditIsNamedOnce(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
 		roll.Reports = append(roll.Reports, setting.Report{Header: reports.Header{Name: name, Config: "f"}, Answers: answers})
 	}
-	_, lines := explain(wait.NewRound(roll, func(r setting.Report) wait.Answer { return judge(r, "q", wanted) }).Answers)
+	_, lines := explain(wait.NewTally(roll, func(r setting.Report) wait.Answer { return judge(r, "q", wanted) }).Answers)
 	const want = "a f, b f: does not follow response-timeout 5m, idle-timeout 8h: add x\na f, b f: does not follow sticky cookie: add y"
 	if got := strings.Join(lines, "\n"); got != want {
 		t.Errorf("got %q, want %q", got, want)

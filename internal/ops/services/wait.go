@@ -37,7 +37,7 @@ func (o Operator) await(ctx context.Context, v view, change Change) error {
 	for _, e := range change.Settings {
 		w.wanted[e.Name] = e.Value
 	}
-	w.Expect(ctx, w.round(v).Present)
+	w.Expect(ctx, w.tally(v).Present)
 	err := w.awaitApplied(ctx)
 	if _, isUnmet := errors.AsType[*wait.Error](err); setsCheck(w.wanted) && (err == nil || isUnmet) {
 		return errors.Join(w.watchCheck(ctx, v), err)
@@ -52,7 +52,7 @@ func (w *waiter) awaitApplied(ctx context.Context) error {
 		if err != nil {
 			return wait.Standing{}, err
 		}
-		return w.Judge(ctx, w.round(v)), nil
+		return w.Judge(ctx, w.tally(v)), nil
 	})
 	if err != nil {
 		return err
@@ -60,27 +60,27 @@ func (w *waiter) awaitApplied(ctx context.Context) error {
 	return s.Err("the change of service "+service, "applied everywhere", w.Wait)
 }
 
-// round judges the reports. An lbsync from before settings has none, so the reports about its hosts stand in.
-func (w *waiter) round(v view) wait.Round {
+// tally judges the reports. An lbsync from before settings has none, so the reports about its hosts stand in.
+func (w *waiter) tally(v view) wait.Tally {
 	service := w.change.Service
-	round := wait.NewRound(v.Roll, func(b setting.Report) wait.Answer { return judge(b, w.question, w.wanted) })
+	tally := wait.NewTally(v.Roll, func(b setting.Report) wait.Answer { return judge(b, w.question, w.wanted) })
 	var older []wait.Answer
 	for _, b := range v.older(service) {
-		round.Present[b.Identity] = b.hasService
+		tally.Present[b.Identity] = b.hasService
 		older = append(older, b.judge(service, w.wanted))
 	}
-	round.Answers = slices.Insert(round.Answers, len(v.Reports), older...) // The silent ones are named last.
+	tally.Answers = slices.Insert(tally.Answers, len(v.Reports), older...) // The silent ones are named last.
 	for _, a := range v.silentOlder(service) {
-		round.Present[a.Identity] = true
-		round.Answers = append(round.Answers, a)
+		tally.Present[a.Identity] = true
+		tally.Answers = append(tally.Answers, a)
 	}
-	round.Conflict = overwritten(v, w.change)
-	round.IfNone = `no load balancer reports; check "registry balancers"`
+	tally.Conflict = overwritten(v, w.change)
+	tally.IfNone = `no load balancer reports; check "registry balancers"`
 	if len(flagsOf(w.wanted)) > 0 {
-		round.IfUnrelated = v.unknownService(service) + "; check services in lbsync.yaml"
+		tally.IfUnrelated = v.unknownService(service) + "; check services in lbsync.yaml"
 	}
-	round.Explain = explain
-	return round
+	tally.Explain = explain
+	return tally
 }
 
 // explain names the load balancers that lack a change, and has a line for each cause.
