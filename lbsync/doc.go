@@ -3,7 +3,7 @@
 // A [Syncer] follows one prefix of the registry for each service, parses the entries into servers ([pool.Server]), and
 // brings each target, which is one configuration file of one balancer, to the resulting pools:
 //
-//	list and watch -> pool -> render -> check -> replace -> reload -> verify
+//	list and watch -> guard -> render -> change the running balancer -> check -> replace -> reload if needed
 //
 // Guarantees:
 //
@@ -25,7 +25,7 @@
 // the pools, configfile keeps the files, refused finds the entries that a balancer refuses, and serving says which hosts it serves. The
 // packages routes, settings and certs below internal apply one topic each.
 //
-// Each type has a file of its name. Read them from the top:
+// These types each have a file of their name. Read them from the top:
 //
 //	Syncer                 what programs call; it has the feeds, the reporting, and one target for each file
 //	target                 puts together and starts the parts below

@@ -27,7 +27,9 @@ import (
 // and the balancer reloads it if it needs to. If the balancer has the change already, the check runs in the background
 // while the target waits for the next change.
 //
-// Each phase from render on may fail. Then the last good file is put back if the new one is in place already. The
+// A target without hosts leaves build by writeFirst or reloadWithoutHosts, and a stopped balancer gets only its file, by prepareStart.
+//
+// Each phase from build on may fail. Then the last good file is put back if the new one is in place already. The
 // target retries after a pause, or as soon as a pool changes.
 type phase func(context.Context) phase
 
@@ -192,7 +194,7 @@ func (l *loop) changeServices(ctx context.Context, c *serviceChange) error {
 	services := c.servicesOf(names)
 	l.file.candidate.Drop()
 	l.file.ForgetPools()
-	l.renderer.goal = live.Goal{}
+	l.renderer.reset()
 	l.readiness.loading.setApplied(nil)
 	l.wanted.setServices(services)
 	l.settings.planner.SetServices(names, c.cfg)

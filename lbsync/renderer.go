@@ -66,7 +66,7 @@ func (r *renderer) giveSettings(values settings.Table) error {
 // takeRoutes gives the driver the routes for the next rendering. If they have changed, the goal is void.
 func (r *renderer) takeRoutes() {
 	if r.inFile.Take() {
-		r.goal = live.Goal{}
+		r.reset()
 	}
 }
 
@@ -90,6 +90,9 @@ func (r *renderer) render() error {
 	return nil
 }
 
+// reset has the next round render the file again.
+func (r *renderer) reset() { r.goal = live.Goal{} }
+
 // generation names a file: 16 hexadecimal digits, empty for none.
 func generation(file []byte) string {
 	if file == nil {
@@ -105,7 +108,7 @@ func (r *renderer) setServices(ctx context.Context, c *serviceChange) (names []s
 	if err := r.conf.SetServices(c.names, options); err != nil {
 		return nil, err
 	}
-	conf := r.conf
+	conf := *r.conf
 	conf.Services = c.names
 	names, c.clashes = conf.WithoutClashes(ctx, c.cfg)
 	if len(names) == len(c.names) {
