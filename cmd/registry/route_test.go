@@ -192,7 +192,7 @@ func TestRouteChangesListNoRoutes(t *testing.T) {
 	f.want("route rm a.test", 0)
 }
 
-// Package routing tests the rules of a wait. These are its exit codes.
+// Package ops/routes tests the rules of a wait. These are its exit codes.
 func TestRouteWait(t *testing.T) {
 	t.Parallel()
 	var none route.Fault

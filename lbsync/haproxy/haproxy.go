@@ -31,8 +31,8 @@
 //
 // Where to look:
 //
-//   - round.go chooses the worker of a round, and connection.go talks to it.
-//   - detectreload.go notices that HAProxy was reloaded, and stopped.go that it has ended. reload.go has lbsync's own reloads.
+//   - Package haproxyapi sends all commands, in rounds that each reach one worker.
+//   - restart.go notices that HAProxy was reloaded, and stopped.go that it has ended. reload.go has lbsync's own reloads.
 //   - serveroptions.go writes a server's options, for the file and for add server. backendlines.go writes the other lines of a backend.
 //   - sync.go changes the servers that readservers.go has read, and routesync.go changes the routes.
 //   - outliers.go lowers the weights of outliers, and reserves.go undoes that if lbsync dies.

@@ -98,8 +98,8 @@ func NewID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// Placeholder returns the member for a load balancer that has rebooted, until its lbsync  It keeps all that the previous member
-// says about the load balancer, and drops what belongs to one run of lbsync.
+// Placeholder returns the member for a load balancer that has rebooted, until its lbsync reports. It keeps all that the previous
+// member says about the load balancer, and drops what belongs to one run of lbsync.
 func Placeholder(m Member) Member {
 	m.Started = time.Time{}
 	m.SettingsFault = ""

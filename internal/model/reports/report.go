@@ -1,4 +1,5 @@
-// Package reports is the form in which lbsync tells the registry which hosts a balancer serves, and says what a report means for a host.
+// Package reports defines what lbsync tells the registry: the hosts that a load balancer serves ([Report]), that waits need its answer
+// ([Member]), and what the reports on routes, settings and certificates share ([Topic]).
 package reports
 
 import (
