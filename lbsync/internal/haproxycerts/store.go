@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha1" //nolint:gosec // HAProxy shows no other fingerprint.
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,9 @@ import (
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/haproxyapi"
 )
+
+// denied begins the reply to a command that needs a higher level.
+const denied = "Permission denied"
 
 // A store has the commands for a worker's certificates from one directory.
 type store struct {
@@ -29,12 +33,12 @@ func readStore(ctx context.Context, r *haproxyapi.Round, dir string) (*store, er
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(all, "Permission denied") {
-		return nil, refusalOf("show ssl cert", all)
-	}
 	list, err := ask(ctx, r, "show ssl crt-list "+dir)
 	if err != nil {
 		return nil, err
+	}
+	if strings.HasPrefix(all, denied) || strings.HasPrefix(list, denied) {
+		return nil, errors.New(`HAProxy's runtime socket denies commands for certificates; give it "level admin"`)
 	}
 	st := &store{round: r, dir: dir, hasDirectory: strings.HasPrefix(list, "# "), stored: pathsIn(all, dir), listed: pathsIn(list, dir)}
 	if rest, isOpen := strings.CutPrefix(all, "# transaction\n*"); isOpen {

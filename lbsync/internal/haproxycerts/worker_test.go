@@ -323,3 +323,17 @@ func TestLostRuntimeSocket(t *testing.T) {
 	r.apply()
 	lbtest.Eventually(t, waitLimit, "visitors get the certificate", func() bool { return r.served("b.test") == https.IDOf(added.Chain) })
 }
+
+// A socket that hides the certificates is no proof that HAProxy lacks the lines, so they stay.
+func TestSocketWithoutAdminLevel(t *testing.T) {
+	t.Parallel()
+	r := newRig(t).start()
+	r.put("a.test", issue("a.test"))
+	r.applyByReload()
+	r.edit("haproxy.cfg", "level admin", "level operator")
+	r.ok(r.reload())
+	_, err := r.target.Certificates.Sync(t.Context(), r.goal)
+	r.contains(fmt.Sprint(err), "level admin")
+	r.contains(r.read("frontend.cfg"), ":443")
+	r.visitAll()
+}
