@@ -9,6 +9,7 @@ import (
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
+	"rollcall/registry/client"
 )
 
 func TestEnable(t *testing.T) {
@@ -213,4 +214,17 @@ func TestWait(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A wait without any name also needs an answer from a load balancer that the registry loses.
+func TestEnableMissesAVanishedBalancer(t *testing.T) {
+	t.Parallel()
+	inCluster(t, "enable", func(c *cluster) {
+		c.join("lb2", true)
+		time.AfterFunc(5*time.Second, func() {
+			_, err := c.Client.Delete(c.Context(), reports.MemberDir(root)+"/lb2.lb2", client.DeleteOptions{})
+			c.check(err)
+		})
+		c.run("enable "+caURL+" --wait", 7, "lb2 lb.cfg: it vanished")
+	})
 }
