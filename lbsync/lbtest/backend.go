@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -39,6 +40,9 @@ func NewBackend(t *testing.T, name, ip string) *Backend {
 // Serve starts a web server that ends with the test, and returns its address.
 func Serve(t *testing.T, addr string, handler http.HandlerFunc) string {
 	t.Helper()
+	if ip, isAnyPort := strings.CutSuffix(addr, ":0"); isAnyPort && strings.HasPrefix(ip, "127.") {
+		return serve(t, listenAlone(t, ip), handler)
+	}
 	var lc net.ListenConfig
 	listener, err := lc.Listen(t.Context(), "tcp", addr)
 	if err != nil {
