@@ -5,10 +5,10 @@ import "strings"
 // MaxWordLen bounds a zone and an instance id.
 const MaxWordLen = 128
 
-// IsWord tells whether s is of the characters that zones, instance ids and tags have, and not longer than [MaxWordLen].
+// IsWord reports whether s has 1 to [MaxWordLen] letters, digits and "._-", as zones, instance IDs and tags do.
 func IsWord(s string) bool { return s != "" && len(s) <= MaxWordLen && ConsistsOf(s, "._-") }
 
-// ConsistsOf tells whether s has only ASCII letters, digits and the bytes of more.
+// ConsistsOf reports whether s has only ASCII letters, digits and the bytes of more.
 func ConsistsOf(s, more string) bool {
 	for i := range len(s) {
 		c := s[i]

@@ -87,7 +87,7 @@ func (p *Publisher) Run(ctx context.Context, to *Reporter) {
 	}
 }
 
-// text returns the report with the load balancer's present ID; empty while there is none.
+// text returns the report with the load balancer's current ID. It is empty until the first call of Set.
 func (p *Publisher) text(to *Reporter) string {
 	encode := p.encode.Load()
 	if encode == nil {

@@ -84,7 +84,9 @@ func (r *Reporter) Succeed(previous *Reporter) {
 
 func (r *Reporter) init() {
 	if r.latest == nil {
-		r.members, r.latest, r.keys = map[string]*reports.Member{}, map[string]*sentReport{}, map[[5]string]string{}
+		r.members = map[string]*reports.Member{}
+		r.latest = map[string]*sentReport{}
+		r.keys = map[[5]string]string{}
 		r.stored = map[string]string{}
 	}
 }
@@ -203,7 +205,8 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 func (r *Reporter) identify(report *reports.Report) string {
 	clone := ""
 	if m := r.members[report.Config]; m != nil {
-		if report.Member = m.ID; m.Clone {
+		report.Member = m.ID
+		if m.Clone {
 			clone = m.ID
 		}
 	}
@@ -237,7 +240,8 @@ func (r *Reporter) renew(ctx context.Context, keys []string) []string {
 // send writes one report.
 func (r *Reporter) send(ctx context.Context, key string, sent *sentReport) error {
 	err := r.put(ctx, key, sent.text, reports.TTL)
-	if r.latest[key] = sent; err != nil {
+	r.latest[key] = sent
+	if err != nil {
 		delete(r.latest, key)
 	}
 	return err
@@ -256,7 +260,8 @@ func (r *Reporter) noteResult(ctx context.Context, err error) {
 		return
 	case err == nil:
 		r.failure.Store(nil)
-		r.failingSince, r.warned = time.Time{}, false
+		r.failingSince = time.Time{}
+		r.warned = false
 		return
 	case r.failingSince.IsZero():
 		r.failingSince = time.Now()
