@@ -3,7 +3,6 @@ package inventory
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"rollcall/internal/model/pki"
@@ -56,48 +55,3 @@ const (
 	Offline = "offline"
 	Revoked = "revoked"
 )
-
-// A Token is the record of a join token, or of an API token if its role is not that of a machine.
-type Token struct {
-	ID   string   `json:"id"`
-	Role pki.Role `json:"role"`
-	// Services are those that a host may join.
-	Services    []string  `json:"services,omitempty"`
-	Reusable    bool      `json:"reusable"`
-	Description string    `json:"description,omitempty"`
-	Created     time.Time `json:"created"`
-	Expires     time.Time `json:"expires"`
-	// Hash is the SHA-256 of the secret. The secret itself is stored nowhere.
-	Hash string `json:"hash,omitempty"`
-}
-
-// InitDescription marks the tokens of "registry init". They are meant to expire.
-const InitDescription = "registry init"
-
-// maxNotice is how long before its expiry a token gets a warning at most.
-const maxNotice = 14 * 24 * time.Hour
-
-// Expiring returns the reusable tokens that are about to expire or have just expired, unless a later one can take their place. A launch
-// template or a scrape job that has such a token stops working.
-func Expiring(tokens []Token, now time.Time) (found []Token) {
-	for _, t := range tokens {
-		if t.isExpiring(now) && !slices.ContainsFunc(tokens, t.isSucceededBy) {
-			found = append(found, t)
-		}
-	}
-	return found
-}
-
-// isExpiring reports whether the expiry is within a fifth of the token's lifetime. An API token for a day or less is for one job.
-func (t Token) isExpiring(now time.Time) bool {
-	lifetime := t.Expires.Sub(t.Created)
-	isKept := t.Reusable && t.Description != InitDescription && (t.Role.IsMachine() || lifetime > 24*time.Hour)
-	return isKept && t.Expires.Sub(now).Abs() < min(lifetime/5, maxNotice)
-}
-
-// isSucceededBy reports whether another token was created to replace this one. One from the first half of its life has another user.
-func (t Token) isSucceededBy(next Token) bool {
-	lacks := func(service string) bool { return !slices.Contains(next.Services, service) }
-	return next.Reusable && next.Role == t.Role && next.Description == t.Description && !slices.ContainsFunc(t.Services, lacks) &&
-		next.Expires.After(t.Expires) && next.Created.Sub(t.Created) > t.Expires.Sub(next.Created)
-}
