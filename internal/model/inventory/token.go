@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"rollcall/internal/model/pki"
@@ -30,8 +31,9 @@ const maxNotice = 14 * 24 * time.Hour
 // Expiring returns the reusable tokens that are about to expire or have just expired, unless a later one can take their place. A launch
 // template or a scrape job that has such a token stops working.
 func Expiring(tokens []Token, now time.Time) (found []Token) {
+	successors := indexSuccessors(tokens)
 	for _, t := range tokens {
-		if t.isExpiring(now) && !slices.ContainsFunc(tokens, t.isSucceededBy) {
+		if t.isExpiring(now) && !slices.ContainsFunc(successors.candidates(t), t.isSucceededBy) {
 			found = append(found, t)
 		}
 	}
@@ -50,4 +52,58 @@ func (t Token) isSucceededBy(next Token) bool {
 	lacks := func(service string) bool { return !slices.Contains(next.Services, service) }
 	return next.Reusable && next.Role == t.Role && next.Description == t.Description && !slices.ContainsFunc(t.Services, lacks) &&
 		next.Expires.After(t.Expires) && next.Created.Sub(t.Created) > t.Expires.Sub(next.Created)
+}
+
+// A purpose is what a token shares with its successor.
+type purpose struct {
+	role        pki.Role
+	description string
+	services    string
+}
+
+func (t Token) purposeFor(services ...string) purpose {
+	return purpose{role: t.Role, description: t.Description, services: strings.Join(services, ",")}
+}
+
+// A successorIndex lists the tokens that may replace others, under each of their services and under none.
+type successorIndex map[purpose][]Token
+
+// indexSuccessors leaves out a token if a newer one for the same services lasts at least as long: that one replaces whatever it would.
+func indexSuccessors(tokens []Token) successorIndex {
+	newestFirst := slices.DeleteFunc(slices.Clone(tokens), func(t Token) bool { return !t.Reusable })
+	slices.SortFunc(newestFirst, func(a, b Token) int { return b.Created.Compare(a.Created) })
+	index := successorIndex{}
+	latestExpiry := map[purpose]time.Time{}
+	outlastsNewer := func(t Token, p purpose) bool {
+		if !t.Expires.After(latestExpiry[p]) {
+			return false
+		}
+		latestExpiry[p] = t.Expires
+		return true
+	}
+	for _, t := range newestFirst {
+		if outlastsNewer(t, t.purposeFor()) {
+			index.add(t.purposeFor(), t)
+		}
+		if len(t.Services) > 0 && outlastsNewer(t, t.purposeFor(t.Services...)) {
+			for _, service := range t.Services {
+				index.add(t.purposeFor(service), t)
+			}
+		}
+	}
+	return index
+}
+
+func (index successorIndex) add(p purpose, t Token) { index[p] = append(index[p], t) }
+
+// candidates returns tokens that include a successor of t if it has one. They are those of its rarest service.
+func (index successorIndex) candidates(t Token) []Token {
+	fewest := index[t.purposeFor()]
+	for i, service := range t.Services {
+		listed := index[t.purposeFor(service)]
+		if i == 0 || len(listed) < len(fewest) {
+			fewest = listed
+		}
+	}
+	return fewest
 }
