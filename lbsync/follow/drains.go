@@ -21,6 +21,7 @@ import (
 type drains struct {
 	mirror *mirror
 	log    *slog.Logger
+	now    func() time.Time // the registry's time, in which marks end
 
 	mu        sync.Mutex // guards what follows
 	services  map[*Service]bool
@@ -51,7 +52,10 @@ func (q questions) with(prefix, id string, isOpen bool) questions {
 
 // newDrains returns drains that save their ledger in a file, unless its path is empty.
 func newDrains(o Options, ledgerFile string) *drains {
-	d := &drains{log: o.Logger, services: map[*Service]bool{}}
+	d := &drains{log: o.Logger, now: time.Now, services: map[*Service]bool{}}
+	if source, hasClock := o.Source.(*registrySource); hasClock {
+		d.now = source.client.Now
+	}
 	d.mirror = o.newMirror(dirs.Drains, d)
 	d.mirror.ledger = o.newLedger(dirs.Drains, ledgerFile, drainRules)
 	return d
@@ -111,12 +115,12 @@ func (d *drains) update(_ context.Context, u update) {
 // at the start. It fails if the registry does not answer any more. A registry that has answered the service and has no readable set
 // drains nobody.
 func (d *drains) ready(ctx context.Context) error {
-	if d.current(time.Now()) != nil {
+	if d.current() != nil {
 		return nil
 	}
 	d.mirror.lock()
 	defer d.mirror.unlock()
-	if d.current(time.Now()) != nil { // Another caller has asked meanwhile.
+	if d.current() != nil { // Another caller has asked meanwhile.
 		return nil
 	}
 	_, err := d.mirror.listLocked(ctx)
@@ -171,16 +175,25 @@ func (d *drains) allOpen() questions {
 
 // current returns the set without the marks that have ended. It is nil as long as it is not known. It is the same one until something
 // changes.
-func (d *drains) current(now time.Time) *drainSet {
+func (d *drains) current() *drainSet {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.set = d.set.withoutEnded(now)
+	d.set = d.set.withoutEnded(d.now())
 	return d.set
+}
+
+// localTime returns the moment at which the registry's clock shows a time. The zero time stays.
+func (d *drains) localTime(t time.Time) time.Time {
+	if t.IsZero() {
+		return t
+	}
+	ahead := time.Until(d.now()).Round(10 * time.Millisecond)
+	return t.Add(-ahead)
 }
 
 // inherit takes over what is known. Only the first call counts, because the services of a second site share their drains.
 func (d *drains) inherit(previous *drains) {
-	if d.current(time.Now()) != nil {
+	if d.current() != nil {
 		return
 	}
 	d.mirror.inherit(previous.mirror)

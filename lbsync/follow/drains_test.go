@@ -37,7 +37,7 @@ func TestMarksWakeOnlyTheirServices(t *testing.T) {
 		{"", "s/b", "b", false},
 	} {
 		marks := markEdits{}
-		for key := range o.drains.current(time.Now()).marks.Scan {
+		for key := range o.drains.current().marks.Scan {
 			marks[key] = nil
 		}
 		if step.mark != "" {

@@ -16,7 +16,7 @@ import (
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/internal/pageprobe"
 )
 
 // maxLoggedNames is how many names a log line has.
@@ -67,7 +67,7 @@ func (s *Service) observe(ctx context.Context) {
 	s.mu.Lock()
 	questions := s.listedAfter // Marks and entries are read after them.
 	s.mu.Unlock()
-	avoid, drained := s.listeners.current(ctx), s.drains.current(time.Now())
+	avoid, drained := s.listeners.current(ctx), s.drains.current()
 	s.mu.Lock()
 	// With host names, addresses may change without a change of the entries.
 	if !s.listed || !s.view.dirty && !s.conf.HostNames && avoid == s.avoided && drained == s.drained {
@@ -82,7 +82,7 @@ func (s *Service) observe(ctx context.Context) {
 	s.mu.Unlock()
 
 	s.avoided, s.drained = avoid, drained
-	marks := drained.idsBelow(s.conf.Prefix, time.Now())
+	marks := drained.idsBelow(s.conf.Prefix, s.drains.now())
 	machines := make([]string, 0, len(entries))
 	markOf := func(key, instanceID string) (drain.Mark, bool) {
 		machines = append(machines, drain.Machine(key, instanceID))
@@ -147,8 +147,9 @@ func (s *Service) observe(ctx context.Context) {
 // noteMachinesLocked records the machines whose marks matter. A mark that has come meanwhile was compared with the previous ones, and
 // may not have woken the service.
 func (s *Service) noteMachinesLocked(machines []string) {
-	s.machines, s.marksEnd = machines, s.drained.nextEnd(s.conf.Prefix, machines)
-	if s.drains.current(time.Now()) != s.drained {
+	s.machines = machines
+	s.marksEnd = s.drains.localTime(s.drained.nextEnd(s.conf.Prefix, machines))
+	if s.drains.current() != s.drained {
 		notify.Wake(s.dirty)
 	}
 }
@@ -249,7 +250,7 @@ func (s *Service) probe(ctx context.Context, addr netip.AddrPort) {
 	case !s.prober.alive(ctx, addr):
 		answer = guard.AnswerDead
 	case byRequest:
-		answer = knock.Request(ctx, s.prober.dial, addr, s.balancing())
+		answer = pageprobe.Request(ctx, s.prober.dial, addr, s.balancing())
 	}
 	if ctx.Err() != nil {
 		return

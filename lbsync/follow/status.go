@@ -43,7 +43,7 @@ func (s *Service) Status() ServiceStatus {
 		Reachable: s.contact.reachable, LastContact: s.contact.last, Index: s.index,
 		Preserving: s.decided.Preserving, Hosts: slices.Clone(s.decided.Hosts),
 	}
-	drained := s.drains.current(time.Now())
+	drained := s.drains.current()
 	for i, h := range out.Hosts {
 		if m, is := drained.of(s.conf.Prefix, h.Key, h.InstanceID); is && (h.Verdict == guard.VerdictDraining || h.Verdict == guard.VerdictDown) {
 			out.Hosts[i].Reason, out.Hosts[i].Until = m.String(), m.Until
@@ -81,5 +81,5 @@ func (s *Service) MarkOf(ref Ref) (m drain.Mark, drained bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.drains.current(time.Now()).of(s.conf.Prefix, ref.Key, hostAt(s.decided.Hosts, ref.Addr).InstanceID)
+	return s.drains.current().of(s.conf.Prefix, ref.Key, hostAt(s.decided.Hosts, ref.Addr).InstanceID)
 }

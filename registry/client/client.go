@@ -54,6 +54,7 @@ type Client struct {
 	timeout time.Duration
 	rounds  int
 	log     *slog.Logger
+	clock   *clock
 	relay   string // begins each path, if the requests are for another node behind a shared endpoint
 
 	onFailure     FailureObserver // nil for none
@@ -71,7 +72,7 @@ func New(endpoints []string, opts Options) (*Client, error) {
 		return nil, errors.New("client: the timeout and the number of rounds must not be negative")
 	}
 	c := &Client{
-		nodes: nodes, token: opts.Token, onFailure: opts.OnFailure,
+		nodes: nodes, token: opts.Token, onFailure: opts.OnFailure, clock: &clock{},
 		timeout:       cmp.Or(opts.Timeout, defaultTimeout),
 		rounds:        cmp.Or(opts.Rounds, defaultRounds),
 		log:           cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)),

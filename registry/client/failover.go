@@ -12,6 +12,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"sync/atomic"
+	"time"
 )
 
 // maxAnswer bounds the size of an answer, in bytes: far above any listing, but small enough for
@@ -178,10 +179,12 @@ func (c *Client) exchange(ctx context.Context, place int, r request) (*http.Resp
 		req.Header.Set(nodeHeader, r.node)
 	}
 	req.Close = r.isLast
+	sentAt := time.Now()
 	answer, err := c.http.Do(req)
 	if err != nil {
 		return nil, &nodeError{endpoint: e, err: reason(traced, err), sent: !isConnecting() && !neverSent(err)}
 	}
+	c.clock.note(sentAt, answer)
 	return answer, nil
 }
 

@@ -25,7 +25,7 @@ func DismissalDir(root string) string { return root + dirs.Dismissals }
 // notice in the last day, after the time in its service's [DismissalKey].
 func (s Source) addHistory(ctx context.Context, snap *Snapshot, all services, r *reported) error {
 	var changes []client.HostChange
-	now, dismissed := time.Now(), map[string]time.Time{}
+	now, dismissed := s.Now(), map[string]time.Time{}
 	if s.Store != nil {
 		changes = HostChanges(s.Store.store, func(key registry.Key) bool { return !s.Store.hides(string(key)) }, now)
 	} else {

@@ -187,7 +187,7 @@ func (s Source) assemble(ctx context.Context, snap *Snapshot, prefixes []string,
 	if err == nil && r != nil && s.At.IsZero() {
 		err = s.addHistory(ctx, snap, all, r)
 	}
-	snap.At = cmp.Or(s.At, time.Now())
+	snap.At = cmp.Or(s.At, s.Now())
 	for _, one := range snap.Services {
 		one.Hosts = one.Summarize(snap.At)
 	}

@@ -29,6 +29,14 @@ type Source struct {
 	WithHTTPS bool
 }
 
+// Now returns the cluster's time. Read something first.
+func (s Source) Now() time.Time {
+	if s.Client == nil {
+		return time.Now()
+	}
+	return s.Client.Now()
+}
+
 // Roots returns all directories of reports.
 func (s Source) Roots() []string {
 	return append([]string{path.Clean("/" + s.Reports)}, s.Elsewhere...)

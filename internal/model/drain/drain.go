@@ -109,11 +109,11 @@ func Parse(value string) Mark {
 func (m Mark) Over(now time.Time) bool { return !m.Until.IsZero() && !now.Before(m.Until) }
 
 // Life returns the TTL for a mark that is written once more; 0 is for good.
-func (m Mark) Life() time.Duration {
+func (m Mark) Life(now time.Time) time.Duration {
 	if m.Until.IsZero() {
 		return 0
 	}
-	return max(time.Until(m.Until), time.Second)
+	return max(m.Until.Sub(now), time.Second)
 }
 
 // String says who has drained the host, why, and until when, as in "drained by anna@admin1 (new disk) until 2026-01-02T04:03:53Z".
@@ -129,18 +129,20 @@ func (m Mark) String() string {
 }
 
 // Set writes the mark for an entry, as of now and for a time, which is rounded up to seconds; 0 is for good. It returns the registry's
-// answer.
+// answer. The client must have had one before, so that it knows the time.
 func Set(ctx context.Context, c *client.Client, entry string, mark Mark, life time.Duration) (*client.Response, error) {
-	mark.ID, mark.At = NewID(), time.Now().UTC().Truncate(time.Second)
-	options := client.SetOptions{TTL: life}
-	resp, err := c.Set(ctx, Key(entry), mark.Value(), options)
-	if err != nil || life == 0 || resp.Node == nil {
-		return resp, err
+	now := c.Now().UTC()
+	mark.ID = NewID()
+	mark.At = now.Truncate(time.Second)
+	if life > 0 { // The TTL alone is not enough: a registry that restarts gives all keys their time once more.
+		mark.Until = End(now, life)
 	}
-	// The TTL alone is not enough: a registry that restarts gives all keys their time once more. The end is by its clock, which is right
-	// more often than that of an operator's machine.
-	mark.Until = resp.Node.Expiration.Truncate(time.Second)
-	return c.Set(ctx, Key(entry), mark.Value(), options)
+	return c.Set(ctx, Key(entry), mark.Value(), client.SetOptions{TTL: life})
+}
+
+// End returns [Mark].Until for a drain that begins now. As with its TTL, the time is rounded up to seconds.
+func End(now time.Time, life time.Duration) time.Time {
+	return now.Truncate(time.Second).Add(life).Add(time.Second - 1).Truncate(time.Second)
 }
 
 // Get returns the mark of an entry, or of a machine. There is none if nobody has drained it, or if that is over.
@@ -153,5 +155,5 @@ func Get(ctx context.Context, c *client.Client, entry string) (m Mark, drained b
 		return m, false, err
 	}
 	m = Parse(resp.Node.Value)
-	return m, !m.Over(time.Now()), nil
+	return m, !m.Over(c.Now()), nil
 }

@@ -32,7 +32,7 @@ func withRoutes(ctx context.Context, src snapshot.Source, stored *snapshot.HTTPS
 	if err != nil {
 		return view{}, err
 	}
-	return newView(stored, routes, time.Now()), nil
+	return newView(stored, routes, src.Now()), nil
 }
 
 func newView(stored *snapshot.HTTPS, routes *snapshot.Routes, now time.Time) view {

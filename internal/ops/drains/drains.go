@@ -139,7 +139,7 @@ func (o *Operator) warnIfLast(ctx context.Context, targets []target) {
 // done announces a drain, and the others of the same target.
 func (o *Operator) done(t target, resp *client.Response, reason string) error {
 	if resp.Node != nil {
-		s := parseState(resp.Node.Value, time.Now())
+		s := parseState(resp.Node.Value, o.Client.Now())
 		if s.remove(hasReason(reason)); len(s.drains) > 0 {
 			o.warnf("%s is also %s", t, describe(s.drains))
 		}

@@ -80,7 +80,7 @@ func hasReason(reason string) func(drain.Mark) bool {
 }
 
 // mark returns the mark for a state that is not empty.
-func (s *state) mark() drain.Mark {
+func (s *state) mark(now time.Time) drain.Mark {
 	if s.departure == nil {
 		return join(s.drains)
 	}
@@ -88,7 +88,7 @@ func (s *state) mark() drain.Mark {
 	if m.Order = ""; len(s.drains) > 0 {
 		m.Order = join(s.drains).Value()
 	} else if m.Until.IsZero() { // Only a drain made it last for good.
-		m.Until = time.Now().Add(max(time.Until(m.Deadline), 0) + machines.Stay).UTC().Truncate(time.Second)
+		m.Until = now.Add(max(m.Deadline.Sub(now), 0) + machines.Stay).UTC().Truncate(time.Second)
 	}
 	return m
 }
@@ -125,7 +125,7 @@ func read(ctx context.Context, c *client.Client, key string) (state, *client.Nod
 	case resp.Node.Dir:
 		return state{}, resp.Node, nil
 	}
-	return parseState(resp.Node.Value, time.Now()), resp.Node, nil
+	return parseState(resp.Node.Value, c.Now()), resp.Node, nil
 }
 
 // readLatest is read with the newer state that load balancers keep, if any. After a restore, a deploy would otherwise end a drain that
@@ -145,7 +145,7 @@ func readLatest(ctx context.Context, from snapshot.Source, key string) (state, *
 	}
 	var newer state
 	if !kept.Deleted {
-		newer = parseState(kept.Value, time.Now())
+		newer = parseState(kept.Value, from.Client.Now())
 	}
 	newer.isUnsure = old == nil
 	newer.stale = s.drains
@@ -174,10 +174,11 @@ func update(ctx context.Context, from snapshot.Source, key string, change func(*
 func write(ctx context.Context, c *client.Client, key string, s state, old *client.Node) (*client.Response, error) {
 	switch {
 	case len(s.all()) > 0:
-		m := s.mark()
-		options := client.SetOptions{TTL: m.Life(), PrevExist: client.PrevAbsent}
+		now := c.Now()
+		m := s.mark(now)
+		options := client.SetOptions{TTL: m.Life(now), PrevExist: client.PrevAbsent}
 		if old != nil {
-			options = client.SetOptions{TTL: m.Life(), PrevValue: old.Value}
+			options = client.SetOptions{TTL: m.Life(now), PrevValue: old.Value}
 		}
 		return c.Set(ctx, drain.Key(key), m.Value(), options)
 	case old != nil:
@@ -220,26 +221,17 @@ func Add(ctx context.Context, from snapshot.Source, key string, d drain.Mark, li
 func add(
 	ctx context.Context, from snapshot.Source, key string, d drain.Mark, life time.Duration, prepare func(*state) bool,
 ) (*client.Response, error) {
-	s, resp, err := update(ctx, from, key, func(s *state) bool {
+	_, resp, err := update(ctx, from, key, func(s *state) bool {
 		if !prepare(s) {
 			return false
 		}
-		now := time.Now().UTC()
-		if d.At = now.Truncate(time.Second); life > 0 {
-			d.Until = now.Add(life)
+		now := from.Client.Now().UTC()
+		d.At = now.Truncate(time.Second)
+		if life > 0 {
+			d.Until = drain.End(now, life)
 		}
 		s.put(d)
 		return true
 	})
-	if err != nil || resp == nil || resp.Node == nil || life == 0 || len(s.drains) > 1 {
-		return resp, err
-	}
-	// The end is by the registry's clock, which is right more often than that of an operator's machine.
-	m := drain.Parse(resp.Node.Value)
-	m.Until = resp.Node.Expiration.Truncate(time.Second)
-	corrected, err := from.Client.Set(ctx, drain.Key(key), m.Value(), client.SetOptions{TTL: life, PrevValue: resp.Node.Value})
-	if client.IsTestFailed(err) || client.IsNotFound(err) || client.IsOutcomeUnknown(err) && ctx.Err() == nil {
-		return resp, nil
-	}
-	return corrected, err
+	return resp, err
 }

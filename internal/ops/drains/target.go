@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/dirs"
@@ -161,7 +160,7 @@ func (o *Operator) marks(ctx context.Context) (map[target]state, error) {
 	files, err := o.List(ctx, dirs.Drains)
 	all := make(map[target]state, len(files))
 	for _, f := range files {
-		all[target(strings.TrimPrefix(f.Key, dirs.Drains))] = parseState(f.Value, time.Now())
+		all[target(strings.TrimPrefix(f.Key, dirs.Drains))] = parseState(f.Value, o.Client.Now())
 	}
 	return all, err
 }

@@ -341,7 +341,7 @@ func (t *turn) occupied(one target, s state) error {
 		return notYetf("%s is leaving: %s", one, s.departure)
 	}
 	for _, d := range s.drains {
-		if d.Reason == t.opts.Mark.Reason && time.Now().Before(d.Turn) && !t.isOwn(d) {
+		if d.Reason == t.opts.Mark.Reason && t.Client.Now().Before(d.Turn) && !t.isOwn(d) {
 			return notYetf("%s is %s; if that deploy has failed, wait until %s, or run: registry drain %[1]s --reason %[4]q",
 				one, d, d.Turn.Format(time.RFC3339), d.Reason)
 		}
@@ -419,7 +419,7 @@ func (t *turn) take(ctx context.Context) error {
 	if err := t.takeBack(ctx); err != nil { // Of an attempt that lost the registry.
 		return err
 	}
-	t.opts.Mark.Turn = time.Now().UTC().Add(t.opts.Wait)
+	t.opts.Mark.Turn = t.Client.Now().UTC().Add(t.opts.Wait)
 	for _, one := range t.targets {
 		var occupied error
 		taken := &taking{}
@@ -441,7 +441,7 @@ func (t *turn) take(ctx context.Context) error {
 
 // extend gives the deploy its whole time after the hosts are gone. It fails if somebody has ended or replaced the drain meanwhile.
 func (t *turn) extend(ctx context.Context) error {
-	until := time.Now().UTC().Add(t.opts.Wait)
+	until := t.Client.Now().UTC().Add(t.opts.Wait)
 	for _, one := range t.targets {
 		s, _, err := update(ctx, t.Source, string(one), func(s *state) bool {
 			i := slices.IndexFunc(s.drains, t.isOwn)

@@ -102,7 +102,7 @@ func (o *Operator) withHosts(ctx context.Context, targets []target, opts Undrain
 	kept, _ := o.Kept(ctx)
 	for key, c := range kept {
 		if host, isMark := strings.CutPrefix(key, dirs.Drains+"/"); isMark && !c.Deleted {
-			marks[target("/"+host)] = parseState(c.Value, time.Now())
+			marks[target("/"+host)] = parseState(c.Value, o.Client.Now())
 		}
 	}
 	for _, t := range targets {
@@ -126,8 +126,9 @@ func (o *Operator) withHosts(ctx context.Context, targets []target, opts Undrain
 // drainedHosts returns the keys with marks that are a machine's. One without an entry is, if it has the machine's name.
 func (o *Operator) drainedHosts(ctx context.Context, machine target, marks map[target]state, withDeploys bool) (hosts []target) {
 	keys, _ := o.entries(ctx, machine) // As for the marks.
+	isRunningDeploy := func(d drain.Mark) bool { return o.Client.Now().Before(d.Turn) }
 	for t, s := range marks {
-		if t.isMachine() || len(s.all()) == 0 || !withDeploys && slices.ContainsFunc(s.drains, func(d drain.Mark) bool { return time.Now().Before(d.Turn) }) {
+		if t.isMachine() || len(s.all()) == 0 || !withDeploys && slices.ContainsFunc(s.drains, isRunningDeploy) {
 			continue
 		}
 		isOwn := slices.Contains(keys, string(t))

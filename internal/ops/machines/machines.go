@@ -100,11 +100,12 @@ type Departure struct {
 // entries are removed. The result says which balancers may still use it. Each call does what is left to do, also beside others. After an
 // error the machine stays drained, and the next call continues, until the same deadline.
 func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users string, err error) {
-	deadline := time.Now().Add(d.Timeout)
+	began := time.Now()
 	mark, drained, err := drain.Get(ctx, m.Client, id)
 	if err != nil {
 		return "", err
 	}
+	deadline := m.Client.Now().Add(d.Timeout - time.Since(began))
 	if goesOn := drained && mark.By == d.By && !mark.Deadline.IsZero() && !mark.Removed; goesOn && mark.Deadline.Before(deadline) {
 		deadline = mark.Deadline
 	}
@@ -116,14 +117,11 @@ func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users str
 	default:
 		d.Reason = cmp.Or(d.Reason, mark.Reason)
 	}
-	life := max(d.Timeout+d.Stay, mark.Life()) // Somebody else may know that the machine stays away for longer.
+	life := max(d.Timeout+d.Stay, mark.Life(m.Client.Now())) // Somebody else may know that the machine stays away for longer.
 	if mark.Order != "" && mark.Until.IsZero() {
 		life = 0
 	}
 	mark = drain.Mark{By: d.By, Reason: d.Reason, Down: mark.Down, Order: mark.Order, Deadline: deadline.UTC().Truncate(time.Second)}
-	if life > 0 { // Set corrects this with a second write. Another call may continue from the first.
-		mark.Until = time.Now().UTC().Add(life).Truncate(time.Second)
-	}
 	resp, err := drain.Set(ctx, m.Client, id, mark, life)
 	if err != nil {
 		return "", err
@@ -157,7 +155,7 @@ func (m *Machines) depart(ctx context.Context, id string, mark drain.Mark, ownMa
 		return users, err
 	}
 	mark.Removed, mark.Users = true, users
-	life := mark.Life()
+	life := mark.Life(m.Client.Now())
 	if life == 0 && mark.Order == "" {
 		life = Stay
 	}
@@ -187,7 +185,7 @@ func (m *Machines) Departures(ctx context.Context, dir string) (map[string]drain
 		return nil, err
 	}
 	for _, n := range resp.Node.Nodes {
-		if mark := drain.Parse(n.Value); !mark.Deadline.IsZero() && !mark.Over(time.Now()) {
+		if mark := drain.Parse(n.Value); !mark.Deadline.IsZero() && !mark.Over(m.Client.Now()) {
 			marks[path.Base(n.Key)] = mark
 		}
 	}
@@ -211,6 +209,7 @@ func (m *Machines) releaseAll(ctx context.Context, id string, entries []*client.
 // release waits until no balancer uses an entry, or until the deadline, and removes it.
 func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark, ownMarks []string) (users string, err error) {
 	deadline := mark.Deadline
+	left := func() time.Duration { return deadline.Sub(m.Client.Now()) }
 	waiter, err := wait.ForHost(m.Source(), wait.Options{Key: key, Goal: hoststate.Gone, OwnMarks: ownMarks})
 	if err != nil {
 		return "", m.remove(ctx, id, key, deadline) // Balancers follow directories, and it is in none.
@@ -223,15 +222,15 @@ func (m *Machines) release(ctx context.Context, id, key string, mark drain.Mark,
 		if err := m.remove(ctx, id, key, deadline); err != nil {
 			return "", err
 		}
-		if !sleep.For(ctx, min(wait.LingerTime, time.Until(deadline))) {
+		if !sleep.For(ctx, min(wait.LingerTime, left())) {
 			return "", ctx.Err()
 		}
 		return "", nil
 	}
-	err = waiter.Wait(ctx, max(time.Until(deadline)-deadline.Sub(mark.At)/downShare, lookTime))
-	if _, isLate := errors.AsType[*wait.Error](err); isLate && time.Now().Before(deadline) {
+	err = waiter.Wait(ctx, max(left()-deadline.Sub(mark.At)/downShare, lookTime))
+	if _, isLate := errors.AsType[*wait.Error](err); isLate && left() > 0 {
 		if err = m.markDown(ctx, id, deadline); err == nil {
-			err = waiter.Wait(ctx, max(time.Until(deadline), lookTime))
+			err = waiter.Wait(ctx, max(left(), lookTime))
 		}
 	}
 	if late, ok := errors.AsType[*wait.Error](err); ok {
@@ -251,7 +250,7 @@ func (m *Machines) markDown(ctx context.Context, id string, deadline time.Time) 
 		return err
 	}
 	mark.ID, mark.Down = drain.NewID(), true
-	_, err = m.Client.Set(ctx, f.Key, mark.Value(), client.SetOptions{TTL: mark.Life(), PrevValue: f.Value})
+	_, err = m.Client.Set(ctx, f.Key, mark.Value(), client.SetOptions{TTL: mark.Life(m.Client.Now()), PrevValue: f.Value})
 	if client.IsNotFound(err) || client.IsTestFailed(err) { // The machine is back, or the wait for another entry was faster.
 		return nil
 	}
@@ -301,8 +300,8 @@ func (m *Machines) Return(ctx context.Context, id, by string) error {
 	if err != nil || !drained || mark.Deadline.IsZero() || by != "" && by != mark.By {
 		return err
 	}
-	if order := drain.Parse(mark.Order); mark.Order != "" && !order.Over(time.Now()) {
-		_, err = m.Client.Update(ctx, drain.Key(id), mark.Order, client.UpdateOptions{TTL: order.Life()})
+	if order := drain.Parse(mark.Order); mark.Order != "" && !order.Over(m.Client.Now()) {
+		_, err = m.Client.Update(ctx, drain.Key(id), mark.Order, client.UpdateOptions{TTL: order.Life(m.Client.Now())})
 	} else {
 		_, err = m.Client.Delete(ctx, drain.Key(id), client.DeleteOptions{})
 	}

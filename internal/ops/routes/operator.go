@@ -74,7 +74,7 @@ func (o Operator) Set(ctx context.Context, name route.Name, target route.Target,
 		return err
 	}
 	change := o.newChange(v, name, target)
-	site := certs.RouteChange{Name: name, Target: target, Previous: change.Previous, Mode: o.HTTPS, Began: time.Now()}
+	site := certs.RouteChange{Name: name, Target: target, Previous: change.Previous, Mode: o.HTTPS, Began: o.Now()}
 	certificates := certs.Operator{Session: o.Session}
 	change.HTTPS, err = certificates.BeforeRoute(ctx, site)
 	if err != nil {

@@ -119,8 +119,9 @@ func (q *Queue) takeBack(ctx context.Context) {
 	for ; ctx.Err() == nil; sleep.For(ctx, backoff(q.Lock/12, asking.failures)) {
 		marks, _ := q.Machines.Departures(ctx, "/") // The next round asks again.
 		maps.DeleteFunc(marks, func(_ string, m drain.Mark) bool {
-			mayBeBack := m.Reason == newRootVolume || m.Reason == inWarmPool && time.Since(m.At) < time.Hour
-			return !mayBeBack || !m.Removed || time.Since(m.At) < q.Lock/6 // AWS's answers may be some seconds old.
+			age := q.Machines.Client.Now().Sub(m.At)
+			mayBeBack := m.Reason == newRootVolume || m.Reason == inWarmPool && age < time.Hour
+			return !mayBeBack || !m.Removed || age < q.Lock/6 // AWS's answers may be some seconds old.
 		})
 		back, err := q.scaling.inService(ctx, slices.Collect(maps.Keys(marks)))
 		for _, id := range back {
