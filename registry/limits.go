@@ -2,6 +2,7 @@ package registry
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -80,12 +81,31 @@ func (s *state) admit(key Key, at place, o PutOptions) *Error {
 	if len(value) <= len(at.node.Value) {
 		return nil
 	}
-	return s.admitBytes(len(value) - len(at.node.Value))
+	return s.admitBytes(len(value)-len(at.node.Value), s.limitsFor(key))
+}
+
+// limitsFor returns the limits for a write to a key, with the reserve of [Options].Essential.
+func (s *state) limitsFor(key Key) Limits {
+	l := s.limits
+	if slices.ContainsFunc(s.essential, key.IsBelow) {
+		l.Entries = withReserve(l.Entries, 1000)
+		l.Removals = withReserve(l.Removals, 1000)
+		l.Bytes = withReserve(l.Bytes, 1<<20)
+	}
+	return l
+}
+
+// withReserve leaves no limit as it is. One that overflows becomes negative, which is none either.
+func withReserve[N int | int64](limit, least N) N {
+	if limit == 0 {
+		return 0
+	}
+	return limit + max(limit/4, least)
 }
 
 // admitNew is admit for a new key, whose directories are made from missing on.
 func (s *state) admitNew(key, missing Key, value string) *Error {
-	l := &s.limits
+	l := s.limitsFor(key)
 	entries, bytes := key.since(missing)
 	held := s.tree.files + s.tree.dirs + entries
 	switch {
@@ -100,7 +120,7 @@ func (s *state) admitNew(key, missing Key, value string) *Error {
 	case exceeds(s.tombstones.byKey.Len()+1, l.Removals) && s.tombstones.at(key).isEmpty():
 		return s.refuse(LimitRemovals, int64(s.tombstones.byKey.Len()+1), int64(l.Removals))
 	default:
-		return s.admitBytes(bytes + len(value))
+		return s.admitBytes(bytes+len(value), l)
 	}
 }
 
@@ -121,9 +141,9 @@ func (s *state) admitToPool(at place, o PutOptions) *Error {
 	return nil
 }
 
-func (s *state) admitBytes(more int) *Error {
-	if held := s.tree.bytes + int64(more); exceeds(held, s.limits.Bytes) {
-		return s.refuse(LimitBytes, held, s.limits.Bytes)
+func (s *state) admitBytes(more int, l Limits) *Error {
+	if held := s.tree.bytes + int64(more); exceeds(held, l.Bytes) {
+		return s.refuse(LimitBytes, held, l.Bytes)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 type state struct {
 	renewalEvents bool
 	limits        Limits
+	essential     []Key
 	retention     time.Duration
 	age           journalAge
 	log           *slog.Logger
@@ -49,6 +50,7 @@ func newState(o Options) state {
 	s := state{
 		renewalEvents: o.RenewalEvents,
 		limits:        o.Limits,
+		essential:     o.Essential,
 		retention:     o.Retention,
 		log:           o.Log,
 		stats:         new(counters),

@@ -43,6 +43,9 @@ type Options struct {
 	ClockSkew func() time.Duration
 	// Limits bound what clients may make the node hold; the zero value sets no limit.
 	Limits Limits
+	// Essential are the directories that a full store still takes writes in: they may exceed
+	// Entries, Bytes and Removals by a quarter, and by at least 1,000 keys or 1 MiB.
+	Essential []Key
 	// Log is told about invalid records from other nodes; nil discards that.
 	Log *slog.Logger
 	// RenewalEvents makes each heartbeat an event with a place in the history, as in
@@ -171,6 +174,8 @@ type GetOptions struct {
 	Recursive bool
 	// Uncounted leaves the read out of the statistics: no client has asked for it.
 	Uncounted bool
+	// Prefix shows only the entries whose names begin with it, at a cost that does not depend on the others.
+	Prefix string
 }
 
 // Result is the answer to a read.
@@ -179,7 +184,7 @@ type Result struct {
 	Index uint64 // the node's index at the time of the read
 
 	// Rendering keeps the encoded listing of a directory until it changes. It is
-	// nil for files, which are cheaper to encode than to keep.
+	// nil for files, which are cheaper to encode than to keep, and with a prefix.
 	Rendering *Rendering
 }
 
@@ -207,14 +212,20 @@ func (s *Store) read(key Key, o GetOptions) (Result, *Error) {
 		return Result{}, err
 	}
 	r := Result{Listing: Listing{Node: at.node}, Index: s.index.last}
-	if at.node.IsDir() {
-		what := oneLevel
-		if o.Recursive {
-			what = allLevels
-		}
-		snap := s.tree.list(at.node, what)
-		r.Listing, r.Rendering = snap.listing, &snap.rendering
+	if !at.node.IsDir() {
+		return r, nil
 	}
+	what := oneLevel
+	if o.Recursive {
+		what = allLevels
+	}
+	if o.Prefix != "" {
+		r.Entries = at.node.listWithPrefix(o.Prefix, what)
+		return r, nil
+	}
+	snap := s.tree.list(at.node, what)
+	r.Listing = snap.listing
+	r.Rendering = &snap.rendering
 	return r, nil
 }
 

@@ -224,6 +224,19 @@ func (t *tree) list(n *Node, what scope) *cachedListing {
 	return snap
 }
 
+// listWithPrefix copies the visible entries of a directory whose names begin with a prefix.
+func (n *Node) listWithPrefix(prefix string, what scope) (entries []Listing) {
+	n.dir.entries.Ascend(prefix, func(name string, entry *Node) bool {
+		if isHidden(name) || !strings.HasPrefix(name, prefix) {
+			return false
+		}
+		sub, _ := entry.list(what, 2)
+		entries = append(entries, sub)
+		return true
+	})
+	return entries
+}
+
 // list copies a node and its visible entries. Level is 1 for the node asked for, whose entries
 // are always shown. It returns the number of nodes copied, too.
 func (n *Node) list(what scope, level int) (Listing, int) {

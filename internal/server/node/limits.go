@@ -8,6 +8,7 @@ import (
 	"math"
 	"runtime/debug"
 
+	"rollcall/internal/model/dirs"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -28,6 +29,9 @@ func defaultLimits() Limits {
 		Clients: httpapi.ClientLimitOptions{Connections: 65_536},
 	}
 }
+
+// essentialDirs are what an operator needs to end whatever has filled the store: revocations, tokens, drains, and the answers to a wait.
+var essentialDirs = []registry.Key{dirs.Access, dirs.Drains, dirs.Checks, dirs.Reports}
 
 // maxMaxKey is the most that a key may have: what one node takes the others must take, too, and
 // the journal, with the largest value and what else is in a record.
