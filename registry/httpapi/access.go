@@ -27,7 +27,7 @@ type Caller interface {
 	String() string
 	// MayRead is about a key, with all that is below it if recursive.
 	MayRead(key registry.Key, recursive bool) error
-	// MayWrite is about a change of an entry.
+	// MayWrite is about a change of an entry. A [*registry.Error] with [registry.CodeLimit] is the answer as it is.
 	MayWrite(w Write) error
 	// MayAdminister is about all changes that are not of keys.
 	MayAdminister() error
@@ -43,6 +43,8 @@ type Write struct {
 	OfDirectory bool
 	// CreatesOnly is for a PUT that can only create a missing file, without a TTL.
 	CreatesOnly bool
+	// TTL is the lease that the key gets; 0 for none, and for a removal.
+	TTL time.Duration
 	// From is the address that the request comes from.
 	From netip.Addr
 }
@@ -144,7 +146,7 @@ func (a *api) permits(caller Caller, r *http.Request, key registry.Key, p params
 	if caller == nil {
 		return nil
 	}
-	w := Write{Key: key, Value: p.value, KeepsValue: p.refresh, OfDirectory: p.dir || p.recursive, From: addressOf(r)}
+	w := Write{Key: key, Value: p.value, KeepsValue: p.refresh, OfDirectory: p.dir || p.recursive, TTL: p.ttl, From: addressOf(r)}
 	switch r.Method {
 	case http.MethodPut:
 		// An update without a value gives a directory another lease, which would end all that is below it.
@@ -157,6 +159,7 @@ func (a *api) permits(caller Caller, r *http.Request, key registry.Key, p params
 		w.Key = key.Child("00000000000000000000") // its name is not known yet
 	case http.MethodDelete:
 		w.KeepsValue = true
+		w.TTL = 0
 	default:
 		return caller.MayRead(key, p.recursive && key != registry.Root) // See isFiltered.
 	}
@@ -213,6 +216,11 @@ func addressOf(r *http.Request) netip.Addr {
 // refuseCaller answers a caller that may not do what it asks for.
 func (a *api) refuseCaller(w http.ResponseWriter, r *http.Request, err error) {
 	a.opts.Access.Refused(r, err)
+	if limit, isLimit := errors.AsType[*registry.Error](err); isLimit && limit.Code == registry.CodeLimit {
+		limit.Index = a.store.Index()
+		a.writeError(w, limit)
+		return
+	}
 	w.Header().Set("WWW-Authenticate", `Basic realm="rollcall"`)
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		w.Header().Set("Connection", "close") // The client's next certificate comes with another connection.

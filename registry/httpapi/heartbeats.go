@@ -28,7 +28,7 @@ func (a *api) heartbeats(w http.ResponseWriter, r *http.Request) {
 	if caller := CallerOf(r); caller != nil {
 		from := addressOf(r)
 		for _, h := range all {
-			if err := caller.MayWrite(Write{Key: h.Key, Value: h.Value, From: from}); err != nil {
+			if err := caller.MayWrite(Write{Key: h.Key, Value: h.Value, TTL: ttl, From: from}); err != nil {
 				a.refuseCaller(w, r, err)
 				return
 			}

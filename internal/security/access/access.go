@@ -26,6 +26,7 @@ import (
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/quota"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
@@ -56,10 +57,10 @@ type Options struct {
 	KeysDir string
 	// Secret are the directories that only callers with "secrets: true" or "read_secrets" may read.
 	Secret []registry.Key
-	// HostRoutes returns how many routes hosts have created. Default: their number has no limit.
-	HostRoutes func() int
-	// Store returns the store whose routes and entries decide what a deployer may do. It is required with [Control.Trust].
+	// Store returns the store whose routes and entries decide what a host or a deployer may do. It is required with [Control.Trust].
 	Store func() *registry.Store
+	// Quota returns the accounts of the callers. Default: they may store any amount.
+	Quota func() *quota.Book
 	// RecheckCertificate returns why the client certificate of a request in progress is no longer valid. It may be nil.
 	RecheckCertificate func(*http.Request) error
 	// Log gets warnings. It gets no token.
@@ -141,8 +142,8 @@ func (c *Control) parse(text string, former map[string]*issuer) (*ruleset, error
 	if err != nil {
 		return nil, err
 	}
-	file.hostRoutes = c.opts.HostRoutes
 	file.store = c.opts.Store
+	file.quota = c.opts.Quota
 	rules := &ruleset{file: file, tokens: map[digest]*caller{}, issuers: map[string]*issuer{}}
 	for name, hash := range file.Tokens {
 		var d digest

@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/model/pki"
 	"rollcall/internal/model/route"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/quota"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -41,6 +42,7 @@ type caller struct {
 	granted  []registry.Key // the parts of hidden that it can read
 	roles    []string
 	patterns []writeRule
+	accounts []quota.Account
 
 	routeServices []string // patterns for the services that it may create routes to
 	getsHTTPSKeys bool
@@ -54,7 +56,7 @@ type writeRule struct {
 
 // callerOf gives an identity all that the rules give it.
 func callerOf(id *identity, rules *rulesFile, secret []registry.Key) *caller {
-	c := &caller{identity: id, rules: rules, hidden: secret}
+	c := &caller{identity: id, rules: rules, hidden: secret, accounts: id.accounts()}
 	var claims map[string]any
 	if json.Unmarshal(id.claims, &claims) != nil {
 		claims = nil // Only a JWT has claims, and they were read before.
@@ -169,6 +171,14 @@ func (c *caller) MayWrite(w httpapi.Write) error {
 	if c.isAdmin() {
 		return nil
 	}
+	if err := c.checkRules(w); err != nil {
+		return err
+	}
+	return c.checkBounds(w)
+}
+
+// checkRules returns an error unless the caller's roles allow a write.
+func (c *caller) checkRules(w httpapi.Write) error {
 	if w.Key == enroll.Dir || w.Key.IsBelow(enroll.Dir) { // A rule with wide patterns must not let its callers make tokens.
 		return c.refusal("writing "+string(w.Key), "the role "+roleAdmin)
 	}

@@ -181,7 +181,7 @@ func (d deployer) restrictMove(name route.Name, o registry.PutOptions) (registry
 		return o, d.deny("writing a route with ttl, dir, refresh or prevExist=false is not allowed")
 	}
 	current, err := d.ownRoute(name)
-	err = cmp.Or(err, d.checkTarget("the new target", o.Value))
+	err = cmp.Or(err, d.checkSize(registry.Key(name.Key()), o.Value), d.checkTarget("the new target", o.Value))
 	if err != nil {
 		return o, err
 	}

@@ -54,7 +54,11 @@ func TestDeployerWrites(t *testing.T) {
 		"/_drain/services/web/vm5", "/_drain/services/canary/vm4:web-1", "/_drain/services/web/~turn-a", "/_drain/vm4",
 		"/_checks/services/web/vm5", "/_routes/own.example@a",
 	}
-	for _, w := range []httpapi.Write{{Value: "web"}, {Value: "web", CreatesOnly: true}, {KeepsValue: true}} {
+	for _, w := range []httpapi.Write{
+		{Value: "web", TTL: time.Minute},
+		{Value: "web", CreatesOnly: true, TTL: time.Minute},
+		{KeepsValue: true},
+	} {
 		wantWrites(t, c, w, true, own...)
 		wantWrites(t, c, w, false,
 			"/", "/_drain", "/_drain/services", "/_drain/services/web", "/_drain/services/db/vm5", "/_drain/services/web/vm4/a",

@@ -34,11 +34,12 @@ func (c *caller) checkHooks(w httpapi.Write) error {
 	return nil
 }
 
-// checkSync protects the entry, the drain and the health check of a joined host. Its name may look like POD.NAMESPACE.
+// checkSync protects the entry, the drain and the health check of a joined host, and the drain of a revoked one. Its name may look like
+// POD.NAMESPACE.
 func (c *caller) checkSync(w httpapi.Write) error {
-	entry := strings.TrimPrefix(string(w.Key), dirs.Drains)
+	entry, isDrain := strings.CutPrefix(string(w.Key), dirs.Drains)
 	entry = strings.TrimPrefix(entry, dirs.Checks)
-	if c.enrollment.IsHostEntry(registry.Key(entry)) {
+	if c.enrollment.IsHostEntry(registry.Key(entry)) || isDrain && c.enrollment.IsRevokedEntry(registry.Key(entry)) {
 		return c.refusal("writing "+string(w.Key)+", which belongs to a joined host,", "the role "+roleAdmin)
 	}
 	return nil

@@ -12,10 +12,13 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// twoMachines is a cluster with the host vm4.example in web, and the offline load balancer "dead".
+// twoMachines is a cluster with the host vm4.example in web, a revoked one beside it, and the offline load balancer "dead".
 type twoMachines struct{ Enrollment }
 
-func (twoMachines) IsHostEntry(key registry.Key) bool  { return key == "/services/web/vm4.example" }
+func (twoMachines) IsHostEntry(key registry.Key) bool { return key == "/services/web/vm4.example" }
+func (twoMachines) IsRevokedEntry(key registry.Key) bool {
+	return key == "/services/web/revoked.example"
+}
 func (twoMachines) IsOfflineBalancer(name string) bool { return name == "dead" }
 
 func hooksCaller(t *testing.T, more string, role pki.Role, services ...string) *caller {
@@ -38,13 +41,14 @@ func wantWrites(t *testing.T, c *caller, w httpapi.Write, allowed bool, keys ...
 func TestSyncRole(t *testing.T) {
 	t.Parallel()
 	c := hooksCaller(t, "", pki.Sync, "api", "web")
-	for _, w := range []httpapi.Write{{Value: "10.244.0.1:80"}, {KeepsValue: true}} {
+	for _, w := range []httpapi.Write{{Value: "10.244.0.1:80", TTL: time.Minute}, {KeepsValue: true}} {
 		wantWrites(t, c, w, true,
 			"/services/web/web-0.shop", "/services/api/east.api-0.shop", "/_drain/services/web/web-0.shop",
 			"/_hooks/east:web", enroll.SyncLeaseDir([]string{"api", "web"})+"east")
 		wantWrites(t, c, w, false,
 			"/services/db/db-0.shop", "/_drain/services/db/db-0.shop", "/web/web-0.shop", "/services/web", "/_drain/web-0.shop",
 			"/services/web/vm5", "/services/web/vm4.example", "/_drain/services/web/vm4.example", "/_checks/services/web/vm4.example",
+			"/_drain/services/web/revoked.example",
 			"/_hooks/east", "/_hooks/east:db", enroll.SyncLeaseDir([]string{"api", "db", "web"})+"east",
 			"/creds/web-0.shop", "/_access/tokens/a.b", "/_lbsync/web/lb.0a1b2c3d", "/_routes/shop.example", "/_service-settings/web/balance")
 	}
@@ -59,7 +63,7 @@ func TestRuleReplacesBuiltinRule(t *testing.T) {
 	t.Parallel()
 	lease := enroll.SyncLeaseDir([]string{"web"}) + "east"
 	narrow := hooksCaller(t, `  - {enrolled: sync, role: host, keys: ["/services/{service}/*.shop"]}`, pki.Sync, "web")
-	wantWrites(t, narrow, httpapi.Write{}, true, "/services/web/web-0.shop", lease)
+	wantWrites(t, narrow, httpapi.Write{TTL: time.Minute}, true, "/services/web/web-0.shop", lease)
 	wantWrites(t, narrow, httpapi.Write{Value: "web", CreatesOnly: true}, false, "/services/web/web-0.test", "/_routes/from_hosts/a.example")
 	reader := hooksCaller(t, `  - {enrolled: sync, role: reader}`, pki.Sync, "web")
 	wantWrites(t, reader, httpapi.Write{}, false, "/services/web/web-0.shop", lease)

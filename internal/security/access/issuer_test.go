@@ -268,7 +268,7 @@ rules:
 			{201, "", gcp("shop", "web-1"), "value=10.0.0.1:80", "frontends/web-1"}, // from 10.0.0.1
 			{401, "other than its own address", gcp("shop", "web-1"), "value=10.0.0.2:80", "frontends/web-1"},
 			{401, "no role", gcp("evil", "web-1"), "value=10.0.0.1:80", "frontends/web-1"},
-			{201, "", pod("lb"), "value=x", "_lbsync/frontends/lb-0.0123abcd"},
+			{201, "", pod("lb"), "value=x&ttl=15", "_lbsync/frontends/lb-0.0123abcd"},
 			{401, "no role", pod("web"), "value=x", "_lbsync/frontends/lb-0.0123abcd"},
 		} {
 			s.want(c.code, c.why, c.token, "PUT /v2/keys/"+c.key, c.form)

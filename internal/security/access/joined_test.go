@@ -3,6 +3,7 @@ package access
 import (
 	"os"
 	"testing"
+	"time"
 
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/pki"
@@ -32,7 +33,7 @@ func TestJoinedHostAsksButDoesNotDrain(t *testing.T) {
 	for key, want := range map[string]bool{
 		own: true, foreign: false, own + "/fe2": false, drain.Key("/services/web/fe1"): false, drain.Key("/services/web/fe2"): false,
 	} {
-		if err := host.MayWrite(httpapi.Write{Key: registry.Key(key), Value: value}); (err == nil) != want {
+		if err := host.MayWrite(httpapi.Write{Key: registry.Key(key), Value: value, TTL: time.Minute}); (err == nil) != want {
 			t.Errorf("%s: %v", key, err)
 		}
 	}

@@ -14,8 +14,12 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// maxHostRoutes bounds the routes that hosts create. They have no TTL, and each load balancer reads them all.
-const maxHostRoutes = 10000
+const (
+	// maxHostRoutes bounds the routes that hosts create. They have no TTL, and each load balancer reads them all.
+	maxHostRoutes = 10000
+	// ownHostRoutes is how many a service may have even then, so that the one that has used them up keeps no other out.
+	ownHostRoutes = 100
+)
 
 // reaches reports whether a pattern counts for a key. One for a topic must name its directory: /*/{instance} is meant for entries.
 func (p writeRule) reaches(key registry.Key) bool {
@@ -56,17 +60,20 @@ func (c *caller) mayClaim(w httpapi.Write) error {
 		return c.refusal("creating a wildcard route", "the role "+roleAdmin)
 	case !pool.IsServiceName(w.Value) || !slices.ContainsFunc(c.routeServices, isOwn):
 		return c.refusal(fmt.Sprintf("creating a route to %.80q", w.Value), "a rule with routes: true whose keys are in a directory of that name")
-	case c.rules.hostRoutes != nil && c.rules.hostRoutes() >= maxHostRoutes:
+	case c.rules.store != nil && !hasRoomForRoute(c.rules.store(), w.Value):
 		return fmt.Errorf(`hosts have reached their limit of %d routes; remove some with "registry route rm", or use "registry route set"`, maxHostRoutes)
 	}
 	return c.checkSecrets("writing", w.Key, true)
 }
 
-// CountHostRoutes returns how many routes hosts have created in a store, for [Options].HostRoutes.
-func CountHostRoutes(store *registry.Store) int {
-	found, err := store.Get(route.HostsDir, registry.GetOptions{})
-	if err != nil {
-		return 0
+// hasRoomForRoute reports whether hosts may create another route to a service.
+func hasRoomForRoute(store *registry.Store, service string) bool {
+	found, _ := store.Get(route.HostsDir, registry.GetOptions{Uncounted: true}) // A missing directory is empty.
+	own := 0
+	for _, e := range found.Entries {
+		if e.Value == service {
+			own++
+		}
 	}
-	return len(found.Entries)
+	return len(found.Entries) < maxHostRoutes || own < ownHostRoutes
 }

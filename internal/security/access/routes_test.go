@@ -87,7 +87,7 @@ func TestRoutesOfOneDomain(t *testing.T) {
 func TestLimitOfHostRoutes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, routeRules)
-	s.control.current.Load().file.hostRoutes = func() int { return CountHostRoutes(s.store) }
+	s.control.current.Load().file.store = func() *registry.Store { return s.store }
 	for i := range maxHostRoutes - 1 {
 		if _, err := s.store.Put(registry.Key(route.Name(fmt.Sprint("n", i)).HostKey()), registry.PutOptions{Value: "web"}); err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"rollcall/internal/base/yamlfile"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/security/quota"
 	"rollcall/registry"
 )
 
@@ -42,8 +43,8 @@ type rulesFile struct {
 
 	fingerprint string
 	unset       []yamlfile.Unset
-	hostRoutes  func() int // see [Options]
-	store       func() *registry.Store
+	store       func() *registry.Store // see [Options]
+	quota       func() *quota.Book
 }
 
 // rule gives a role to the callers that it matches: by certificate, token or issuer.

@@ -50,7 +50,7 @@ func TestJoinedBalancerReadsAndReportsSettings(t *testing.T) {
 		reports.Settings.Key(dirs.Reports, reports.Header{Name: "lb2"}): false,
 		setting.Key("web", setting.Sticky):                              false,
 	} {
-		if err := c.MayWrite(httpapi.Write{Key: registry.Key(key)}); (err == nil) != want {
+		if err := c.MayWrite(httpapi.Write{Key: registry.Key(key), TTL: reports.TTL}); (err == nil) != want {
 			t.Errorf("%s: %v", key, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"rollcall/internal/security/access"
+	"rollcall/internal/security/quota"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/internal/server/audit"
 	"rollcall/metrics"
@@ -40,7 +41,7 @@ func (n *Node) openAccess() (err error) {
 	if n.cfg.Access != "" {
 		options := access.Options{Rules: n.cfg.Access, Secret: n.secret, RecheckCertificate: n.tls.Recheck, Log: n.log}
 		options.Store = func() *registry.Store { return n.store }
-		options.HostRoutes = func() int { return access.CountHostRoutes(n.store) }
+		options.Quota = func() *quota.Book { return n.quota }
 		if n.cfg.DataDir != "" {
 			options.KeysDir = filepath.Join(n.cfg.DataDir, "issuers")
 		}

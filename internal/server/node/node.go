@@ -23,6 +23,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/security/quota"
 	"rollcall/internal/security/sitekeys"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/internal/server/audit"
@@ -47,6 +48,7 @@ type Node struct {
 	access       *access.Control   // nil without rules
 	enroll       *enroll.Service   // nil without the CA key
 	keyring      *sitekeys.Keyring // nil without the CA key
+	quota        *quota.Book       // what each credential has written here
 	audit        *audit.Log        // nil without an audit log
 	secret       []registry.Key    // the directories of SecretPrefix
 	elsewhere    elsewhere
@@ -101,6 +103,7 @@ func (n *Node) openAll(ctx context.Context, version string) error {
 		return err
 	}
 	n.store = registry.New(n.storeOptions())
+	n.quota = quota.NewBook(n.store, n.cfg.Limits.Store)
 	err := n.data.attach(n.store)
 	if err == nil {
 		err = n.openEnroll(version)
@@ -124,6 +127,7 @@ func (n *Node) storeOptions() registry.Options {
 	o := registry.Options{Tag: tagOf(n.cfg.Name), RenewalEvents: n.cfg.RenewalEvents, Limits: n.cfg.Limits.ofStore(n.cfg.MaxBody), Log: n.log}
 	o.ExpectsPeers = len(n.cfg.Gossip.Join) > 0
 	o.ClockSkew = n.cfg.Gossip.ClockSkew
+	o.Essential = essentialDirs
 	if n.data != nil { // its tag may have changed since the node got its name
 		o.AfterIndex = n.data.indexes.Bound()
 	}
@@ -306,6 +310,7 @@ func (n *Node) Run(ctx context.Context) error {
 	group.Go(func() error { n.tls.Run(background); return nil })
 	group.Go(func() error { n.access.Run(background); return nil })
 	group.Go(func() error { n.enroll.Run(ctx); return nil })
+	group.Go(func() error { n.quota.Run(ctx); return nil })
 	group.Go(func() error { n.runIssuer(ctx); return nil })
 	group.Go(func() error { n.audit.Run(background); return nil })
 	group.Go(func() error { n.cfg.Notify.Run(background, n.statusLine); return nil })
