@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -56,10 +57,10 @@ type Summary struct {
 
 // Summarize returns the hosts of the service at a time, sorted by name.
 func (s *Service) Summarize(now time.Time) []Summary {
-	addrs := map[string]string{} // as load balancers have them
+	addrs := map[string][]netip.AddrPort{} // as load balancers have them
 	for b := range s.Reporting {
 		for name, addr := range b.Addresses {
-			addrs[name] = addr.String()
+			addrs[name] = append(addrs[name], addr)
 		}
 	}
 	names := slices.Concat(slices.Collect(maps.Keys(s.Entries)), s.Drained, slices.Collect(maps.Keys(addrs)), slices.Collect(maps.Keys(s.Missing)))
@@ -73,12 +74,12 @@ func (s *Service) Summarize(now time.Time) []Summary {
 	return all
 }
 
-func (s *Service) summarize(name, addr string, now time.Time) Summary {
+func (s *Service) summarize(name string, addrs []netip.AddrPort, now time.Time) Summary {
 	h := Summary{Name: name, Machine: drain.Machine(name, ""), State: WordGone}
 	if entry, there := s.Entries[name]; there {
 		h.addEntry(entry)
 	}
-	h.Addr = cmp.Or(addr, h.Addr)
+	h.Addr = presentAddress(h.Addr, addrs)
 	if h.addBalancers(s.Balancers); h.Check == "" {
 		h.Check = s.FailedCheckOf(&h)
 	}
@@ -92,6 +93,22 @@ func (s *Service) summarize(name, addr string, now time.Time) Summary {
 		h.IsOutlier = h.Note != ""
 	}
 	return h
+}
+
+// presentAddress returns the address of an entry, which may be empty. Load balancers supply what it lacks: the port, or the IP address for
+// a
+// DNS name. They may also still have a previous address of the host.
+func presentAddress(ofEntry string, atBalancers []netip.AddrPort) string {
+	if _, err := netip.ParseAddrPort(ofEntry); err == nil {
+		return ofEntry
+	}
+	ip, _ := netip.ParseAddr(ofEntry) // A DNS name has none.
+	for _, addr := range slices.Backward(atBalancers) {
+		if !ip.IsValid() || addr.Addr() == ip {
+			return addr.String()
+		}
+	}
+	return ofEntry
 }
 
 func (h *Summary) addEntry(e Entry) {
