@@ -63,8 +63,16 @@ func (s *Status) addNode(n *Node) {
 		n.State = "not_ready"
 		add(Degraded, " is not ready: "+strings.Join(n.Readiness.Failures, "; "), actionLog)
 	}
+	if n.MissingSince.IsZero() && s.isRevoked(pki.Node, n.Name) {
+		add(Degraded, " is revoked, but runs and receives all data, including secrets",
+			"Stop it and wipe its disk. If you cannot, rotate the gossip key without it; see docs/cluster.md#a-revoked-node-runs.")
+	}
 	for _, warning := range n.Readiness.Warnings {
-		if !strings.HasPrefix(warning, "members:") { // A missing node is listed once.
+		switch kind, _, _ := strings.Cut(warning, ":"); kind {
+		case "members": // A missing node is listed once.
+		case "ca":
+			add(Degraded, ": "+warning, "Renew it before then, or no machine can reach the nodes. See docs/tls.md#renew-the-ca.")
+		default:
 			add(Degraded, ": "+warning, actionLog)
 		}
 	}

@@ -65,6 +65,7 @@ const (
 	OfCertificate         // none
 	OfToken               // none
 	OfSite                // its name, if it has a route
+	OfMachine             // none
 )
 
 // kindLabels are the names of the kinds in metrics.
@@ -72,7 +73,7 @@ var kindLabels = map[Kind]string{
 	OfCluster: "cluster", OfNode: "node", OfService: "service", OfRoute: "route", OfCertificate: "certificate", OfToken: "token",
 	OfBalancer: "balancer", OfSilentBalancer: "silent_balancer",
 	OfHost: "host", OfMissingHost: "host", OfLostHosts: "lost_hosts",
-	OfSite: "certificate",
+	OfSite: "certificate", OfMachine: "host",
 }
 
 // Kinds returns all of them.

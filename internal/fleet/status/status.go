@@ -88,6 +88,9 @@ func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 	s.addRoutes()
 	s.addServiceSettings()
 	s.addJoined(c.Machines, c.Tokens)
+	s.addTroubles()
+	s.addNamesakes()
+	s.addInheritedDrains()
 	s.addOffNodes()
 	s.addOffBalancers()
 	s.addUnfollowed() // This and the next step leave out what is already an outage.

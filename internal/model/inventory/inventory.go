@@ -12,6 +12,7 @@ import (
 type Inventory struct {
 	Machines []MachineState
 	Tokens   []Token
+	Troubles []Trouble
 	// DefaultService gets the requests that match no route; empty for unknown.
 	DefaultService string
 	// DefaultHadHosts is true if a node has ever seen an entry there.
@@ -27,8 +28,10 @@ type Machine struct {
 	Expires time.Time `json:"expires"` // of its latest certificate
 	// Overdue is when the certificate that it uses should long have been renewed; zero for unknown.
 	Overdue time.Time `json:"overdue,omitzero"`
-	// IsAutoscaled is true for a load balancer that has joined with a token for a launch template, and for a node that issues its own
-	// certificate.
+	// Departed is when it stopped in good order, or was found to have long been silent; zero if it has checked in since.
+	Departed time.Time `json:"departed,omitzero"`
+	// IsAutoscaled is true for a host or a load balancer that has joined with a token for a launch template, and for a node that issues
+	// its own certificate.
 	IsAutoscaled bool `json:"autoscaled,omitempty"`
 	// IsForgotten is true for a node that an operator has removed from the members.
 	IsForgotten bool `json:"forgotten,omitempty"`

@@ -50,15 +50,17 @@ func (a Admin) CreateToken(ctx context.Context, t inventory.Token, ttl time.Dura
 		return t, Secret{}, err
 	}
 	secret := newSecret(t.Role, pin)
-	t.ID, t.Hash, t.Created, t.Reusable = secret.ID, secret.hash(), time.Now().UTC(), t.Reusable || !t.Role.IsMachine()
-	t.Reusable = t.Reusable || t.Role == pki.Sync // Each new pod joins.
+	t.ID = secret.ID
+	t.Hash = secret.hash()
+	t.Created = a.Client.Now().UTC()
+	t.Reusable = t.Reusable || !t.Role.IsMachine() || t.Role == pki.Sync // Each new pod of a sync joins.
 	t.Expires = t.Created.Add(ttl)
 	if err := set(ctx, a.Client, tokensDir.Child(t.ID), t); err != nil {
 		return t, Secret{}, err
 	}
 	all, _ := a.Tokens(ctx) // The next call removes what this one cannot.
 	for _, old := range all {
-		if time.Since(old.Expires) > keepExpired {
+		if min(time.Since(old.Expires), t.Created.Sub(old.Expires)) > keepExpired { // Either clock may be wrong.
 			_, _ = a.RevokeToken(ctx, old.ID)
 		}
 	}
@@ -83,7 +85,7 @@ func (a Admin) Tokens(ctx context.Context) ([]TokenState, error) {
 		state.Hash = ""
 		if used[t.ID] {
 			state.State = "used"
-		} else if !time.Now().Before(t.Expires) {
+		} else if !a.Client.Now().Before(t.Expires) {
 			state.State = "expired"
 		}
 		all = append(all, state)
@@ -176,7 +178,7 @@ func (a Admin) names(ctx context.Context, dir registry.Key) (map[string]bool, er
 }
 
 // list returns the valid records of a directory.
-func list[T inventory.Token | inventory.Machine](ctx context.Context, a Admin, dir registry.Key) ([]T, error) {
+func list[T inventory.Token | inventory.Machine | troubleRecord](ctx context.Context, a Admin, dir registry.Key) ([]T, error) {
 	entries, err := a.entries(ctx, dir)
 	var all []T
 	for _, e := range entries {

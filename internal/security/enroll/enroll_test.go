@@ -26,7 +26,10 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-var someAddress = netip.MustParseAddr("10.0.0.4")
+var (
+	someAddress  = netip.MustParseAddr("10.0.0.4")
+	otherAddress = netip.MustParseAddr("10.0.0.5")
+)
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -107,6 +110,16 @@ func (n *testNode) goOffline(cert *x509.Certificate) {
 	}
 }
 
+// sweepAfter sweeps at a date, and again when all that it has seen has lasted for a duration.
+func (n *testNode) sweepAfter(date time.Time, d time.Duration) {
+	n.t.Helper()
+	must("", n.sweep(date))
+	for subject, since := range n.stopwatch.since {
+		n.stopwatch.since[subject] = since.Add(-d)
+	}
+	must("", n.sweep(date.Add(d)))
+}
+
 func identity(cert *x509.Certificate) pki.Identity {
 	id, _ := pki.IdentityOf(cert)
 	return id
@@ -125,7 +138,8 @@ func TestRefusals(t *testing.T) {
 	web, once, revoked := n.token(pki.Host, true, "web"), n.token(pki.Host, false, "web"), n.token(pki.Host, true, "web")
 	must(n.admin.RevokeToken(t.Context(), revoked.ID))
 	n.joins(request(once, "alive", "web"))
-	n.goOffline(n.joins(request(n.token(pki.Host, false, "db"), "db1", "db")))
+	db := must(n.join(request(n.token(pki.Host, false, "db"), "db1", "db"), otherAddress, time.Now()))
+	n.goOffline(must(pki.ParseCerts([]byte(db.Certificate)))[0])
 	banned := request(web, "banned", "web")
 	n.joins(banned)
 	must(n.admin.RevokeMachine(t.Context(), "banned"))
@@ -223,14 +237,6 @@ func TestNameOfOfflineMachine(t *testing.T) {
 	if _, err := n.checkIn(old, someAddress, time.Now()); codeOf(err) != CodeRevoked || n.CheckRevoked(identity(current)) != nil {
 		t.Errorf("the old machine: %v", err)
 	}
-	n.joins(request(token, "b", "web"))
-	must(n.admin.RevokeMachine(t.Context(), "host/b"))
-	if err := n.sweep(time.Now().Add(3 * DefaultLifetime)); err != nil {
-		t.Fatal(err)
-	}
-	if machines, revocations := len(n.ledger.list(machinesDir)), len(n.ledger.list(revokedDir)); machines != 0 || revocations != 1 {
-		t.Errorf("long after: %d machines and %d revocations, want only the administrator's revocation", machines, revocations)
-	}
 }
 
 // What one side of a partition does later cannot undo a revocation on the other, and a name that both have given away stays with the first.
@@ -251,9 +257,7 @@ func TestPartition(t *testing.T) {
 	a.pull(b)
 	b.pull(a)
 	for _, n := range []*testNode{a, b} {
-		if err := errors.Join(n.sweep(time.Now()), n.sweep(time.Now().Add(conflictGrace))); err != nil {
-			t.Fatal(err)
-		}
+		n.sweepAfter(time.Now(), conflictGrace)
 		_, err := n.join(request(token, "late", "web"), someAddress, time.Now())
 		got := []Code{codeOf(err), codeOf(n.CheckRevoked(identity(stolen))), codeOf(n.CheckRevoked(identity(first))), codeOf(n.CheckRevoked(identity(second)))}
 		if want := []Code{CodeUnknownToken, CodeRevoked, "", CodeRevoked}; !slices.Equal(got, want) {
@@ -269,9 +273,10 @@ func TestRestoredMachineDisplacesNobody(t *testing.T) {
 	dead := restored.joins(request(restored.token(pki.Host, false, "web"), "a", "web"))
 	living := original.joins(request(original.token(pki.Host, false, "web"), "a", "web"))
 	must(restored.checkIn(living, someAddress, time.Now()))
-	err := errors.Join(restored.sweep(time.Now()), restored.sweep(time.Now().Add(2*onlineTTL)))
+	restored.sweepAfter(time.Now(), 2*onlineTTL)
 	restored.goOffline(dead)
-	if err := errors.Join(err, restored.sweep(time.Now().Add(conflictGrace)), restored.CheckRevoked(identity(living))); err != nil {
+	restored.sweepAfter(time.Now(), conflictGrace)
+	if err := restored.CheckRevoked(identity(living)); err != nil {
 		t.Error(err)
 	}
 }

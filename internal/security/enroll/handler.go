@@ -15,7 +15,9 @@ import (
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/security/quota"
 	"rollcall/internal/security/tlsfiles"
+	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
 
@@ -64,7 +66,11 @@ func (s *Service) serve(r *http.Request, from netip.Addr) (*Answer, error) {
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		return nil, refuse(CodeInvalid, "invalid join request: %v", err)
 	}
-	return s.serveJoin(r, &req, from)
+	answer, err := s.serveJoin(r, &req, from)
+	if err != nil {
+		s.noteRefusal(&req, from, err)
+	}
+	return answer, err
 }
 
 func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error) {
@@ -81,18 +87,32 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	if !isJoined {
 		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
 	}
+	isClone := req.Troubles[inventory.Clone] != "" // The record is the original's.
 	if req.IsLast {
+		s.noteTroubles(id, req, from)
+		if isClone {
+			return &Answer{}, nil
+		}
 		s.noteTarget(id, req, from)
-		return &Answer{}, s.ledger.remove(onlineDir.Child(id.ID))
+		return &Answer{}, s.checkOut(id, req.Returns, time.Now())
 	}
-	answer, err := s.checkIn(cert, from, time.Now())
-	if err == nil {
+	source := from
+	if isClone {
+		source = netip.Addr{}
+	}
+	answer, err := s.checkIn(cert, source, time.Now())
+	if err != nil {
+		s.noteReplaced(id, from)
+		return nil, err
+	}
+	s.noteTroubles(id, req, from)
+	if !isClone {
 		_ = s.noteRunning(id, false) // The next check-in tries again.
 		s.noteVersion(id, req.Version)
 		s.noteInterfaces(id, globalIPs(req.Addresses))
 		s.noteTarget(id, req, from)
 	}
-	return answer, err
+	return answer, nil
 }
 
 // caller is [Service.Machine] for the certificate of a request. It does not check a signature that was verified with the connection.
@@ -135,7 +155,7 @@ type admission struct {
 	machine  inventory.Machine
 	csr      *x509.CertificateRequest
 	service  string              // that of a load balancer
-	replaces []inventory.Machine // offline machines with the same name
+	replaces []inventory.Machine // previous machines with the same name
 }
 
 // join admits a machine. Repeating it with the same key has the same result.
@@ -203,7 +223,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 		Identity: id, Address: from.String(), Token: a.token.ID, Joined: now, Sources: known.Sources,
 		Interfaces: known.Interfaces,
 	}
-	a.machine.IsAutoscaled = scalesBalancers(a.token)
+	a.machine.IsAutoscaled = isForTemplate(a.token)
 	noteSource(&a.machine, from)
 	if isKnown {
 		a.machine.Joined = known.Joined
@@ -216,7 +236,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 		}
 	}
 	a.machine.Services = slices.Compact(slices.Sorted(slices.Values(services)))
-	a.replaces, err = s.claimName(a.token, id, isKnown)
+	a.replaces, err = s.claimName(a.token, id, isKnown, from)
 	return a, err
 }
 
@@ -254,33 +274,13 @@ func (s *Service) checkEntry(id pki.Identity, known inventory.Machine, from neti
 	return nil
 }
 
-// claimName returns the machines that lose their name to this one. They are offline, and the token covers all their services.
-func (s *Service) claimName(t inventory.Token, id pki.Identity, isKnown bool) ([]inventory.Machine, error) {
-	if id.Role == pki.Node && !isKnown && slices.ContainsFunc(s.opts.Members(), func(m Member) bool { return m.Name == id.Name && !m.Missing }) {
-		return nil, refuse(CodeNameTaken, "a running node is named %s; stop it, or choose another --name", id.Name)
-	}
-	others := slices.DeleteFunc(s.ledger.machines(machinePrefix(id.Role, id.Name)), func(m inventory.Machine) bool {
-		return m.ID == id.ID || s.ledger.checkRevoked(m.Identity) != nil
-	})
-	for _, m := range others {
-		why := ""
-		switch {
-		case s.ledger.isOnline(m.ID):
-			why = fmt.Sprintf("was online in the last %v", onlineTTL)
-		case slices.ContainsFunc(m.Services, func(service string) bool { return !slices.Contains(t.Services, service) }):
-			why = "is in services that the token is not for"
-		default:
-			continue
-		}
-		return nil, refuse(CodeNameTaken, `another %s is named %s and %s; choose another --name, or run "registry machines revoke %[2]s" on a node`,
-			id.Role, id.Name, why)
-	}
-	return others, nil
-}
-
 // commit writes the records of an admission. After a failure the same machine can repeat the join.
 func (s *Service) commit(a *admission, now time.Time) error {
 	key := machineKey(a.machine.Identity)
+	record, _ := json.Marshal(a.machine) // The write reports a failure.
+	if err := s.charge(a.token, key, string(record)); err != nil {
+		return err
+	}
 	if !a.token.Reusable {
 		if err := s.ledger.put(usedDir.Child(a.token.ID), key.Name(), 0); err != nil {
 			return err
@@ -295,12 +295,24 @@ func (s *Service) commit(a *admission, now time.Time) error {
 		}
 	}
 	for _, old := range a.replaces {
-		if err := s.ledger.replace(old, now, s.opts.Lifetime); err != nil {
+		if err := s.takeName(old, a.token, now); err != nil {
 			return err
 		}
 	}
 	if err := write(s.ledger, key, a.machine); err != nil {
 		return err
 	}
-	return errors.Join(s.ledger.undrainSuccessor(a.machine), s.ledger.setOnline(a.machine.ID))
+	return errors.Join(s.ledger.undrainSuccessor(a.machine), s.ledger.endRefusals(a.machine), s.ledger.setOnline(a.machine.ID))
+}
+
+// tokenBudget bounds the records of the machines that join with one token.
+var tokenBudget = quota.Budget{Bytes: 128 << 20, Keys: 200_000}
+
+// charge returns a refusal if a token has no room for another record.
+func (s *Service) charge(t inventory.Token, key registry.Key, value string) error {
+	err := s.opts.Quota.Charge(key, value, quota.Account{Name: "join token " + t.ID, Budget: tokenBudget})
+	if limit, isLimit := errors.AsType[*registry.Error](err); isLimit {
+		return refuse(CodeLimit, "%s", limit.Cause)
+	}
+	return err
 }

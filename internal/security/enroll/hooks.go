@@ -1,7 +1,6 @@
 package enroll
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -22,16 +21,7 @@ func SyncLeaseDir(services []string) string {
 
 // IsHostEntry reports whether a key is where a joined host registers itself or a container, even if the entry is missing now.
 func (s *Service) IsHostEntry(key registry.Key) bool {
-	if !key.IsBelow(ServicesDir) {
-		return false
-	}
-	value, _ := s.ledger.value(key)
-	var entry struct{ Tags map[string]string }
-	err := json.Unmarshal([]byte(value), &entry)
-	if err == nil && entry.Tags["autoscaling_group"] != "" { // The heartbeat of a pod need not search all machines.
-		return false
-	}
-	return slices.Contains(s.HostServices(MachineOf(string(key))), key.Parent().Name())
+	return key.IsBelow(ServicesDir) && slices.Contains(s.HostServices(MachineOf(string(key))), key.Parent().Name())
 }
 
 // HostServices returns the services that a host has joined; none if it is unknown or revoked.

@@ -15,6 +15,7 @@ func TestIsHostEntry(t *testing.T) {
 	n.joins(request(token, "vm4.example", "web"))
 	n.joins(request(token, "revoked.example", "web"))
 	must(n.admin.RevokeMachine(t.Context(), "revoked.example"))
+	must("", n.ledger.put("/services/web/vm4.example", `{"addr":"10.0.0.4:80","tags":{"autoscaling_group":"east"}}`, 0))
 	for key, want := range map[registry.Key]bool{
 		"/services/web/vm4.example": true, "/services/web/vm4.example:shop": true,
 		"/services/api/vm4.example": false, "/services/web/vm4.ex": false, "/services/web/revoked.example": false, "/": false,
@@ -49,7 +50,10 @@ func TestRecordOfPodEndsWithCertificate(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, newCA())
 	cert := n.joins(request(n.token(pki.Sync, false, "web"), "pod-1", ""))
-	if err := n.sweep(cert.NotAfter.Add(time.Second)); err != nil || len(n.ledger.machines("")) > 0 {
-		t.Errorf("%v, or the record is left", err)
+	n.goOffline(cert)
+	n.joins(request(n.token(pki.Host, false, "web"), "online", "web"))
+	n.sweepAfter(cert.NotAfter.Add(time.Second), forgetGrace)
+	if left := n.ledger.machines("sync:"); len(left) > 0 {
+		t.Errorf("the record is left: %+v", left)
 	}
 }

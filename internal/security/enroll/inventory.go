@@ -24,6 +24,11 @@ func (a Admin) Inventory(ctx context.Context) (all inventory.Inventory, err erro
 	for _, t := range tokens {
 		all.Tokens = append(all.Tokens, t.Token)
 	}
+	troubles, err := list[troubleRecord](ctx, a, troublesDir)
+	if err != nil {
+		return inventory.Inventory{}, err
+	}
+	all.Troubles = troublesOf(troubles)
 	entries, err := a.entries(ctx, Dir)
 	for _, e := range entries {
 		all.DefaultHadHosts = all.DefaultHadHosts || e.Key == string(hadHostsKey)
@@ -44,7 +49,10 @@ func (s *Service) Inventory() inventory.Inventory {
 		online[lease.Key.Name()] = lease.Value
 	}
 	marks := machineMarks{online: online, revoked: l.names(revokedDir), expired: l.names(expiredDir)}
-	return inventory.Inventory{Machines: marks.states(l.machines("")), Tokens: l.tokens(), DefaultService: service, DefaultHadHosts: hadHosts}
+	return inventory.Inventory{
+		Machines: marks.states(l.machines("")), Tokens: l.tokens(), Troubles: troublesOf(readAll[troubleRecord](l, troublesDir, "")),
+		DefaultService: service, DefaultHadHosts: hadHosts,
+	}
 }
 
 // noteFirstHost records that the default service has had a host. From then on, it is an outage if it has none.
@@ -86,18 +94,18 @@ func (marks machineMarks) states(machines []inventory.Machine) []inventory.Machi
 	return all
 }
 
-// scalesBalancers reports whether a token is for a launch template of load balancers.
-func scalesBalancers(t inventory.Token) bool {
-	return t.Role == pki.Balancer && t.Reusable && t.Description != inventory.InitDescription
+// isForTemplate reports whether a token is for a launch template of hosts or load balancers.
+func isForTemplate(t inventory.Token) bool {
+	return (t.Role == pki.Host || t.Role == pki.Balancer) && t.Reusable && t.Description != inventory.InitDescription
 }
 
 // isAutoscaled also looks at the token, because an older node does not write that into the machine's record.
 func (l ledger) isAutoscaled(m inventory.Machine) bool {
-	if m.IsAutoscaled || m.Role != pki.Balancer || m.Token == "" {
+	if m.IsAutoscaled || m.Token == "" {
 		return m.IsAutoscaled
 	}
 	t, _ := read[inventory.Token](l, tokensDir.Child(m.Token))
-	return scalesBalancers(t)
+	return isForTemplate(t)
 }
 
 // IsStaticBalancer reports whether a load balancer has joined, and is neither autoscaled nor revoked.

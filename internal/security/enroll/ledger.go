@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"rollcall/internal/model/inventory"
@@ -28,14 +27,17 @@ func (l ledger) value(key registry.Key) (string, bool) {
 }
 
 // list returns the entries of a directory.
-func (l ledger) list(dir registry.Key) []registry.Listing {
-	found, _ := l.store.Get(dir, registry.GetOptions{Uncounted: true}) // A missing directory is empty.
+func (l ledger) list(dir registry.Key) []registry.Listing { return l.listPrefix(dir, "") }
+
+// listPrefix returns those whose names begin with a prefix.
+func (l ledger) listPrefix(dir registry.Key, prefix string) []registry.Listing {
+	found, _ := l.store.Get(dir, registry.GetOptions{Uncounted: true, Prefix: prefix}) // A missing directory is empty.
 	return found.Entries
 }
 
 // listOf returns the entries of a directory that are for a host or its containers.
 func (l ledger) listOf(dir registry.Key, host string) (own []registry.Listing) {
-	for _, entry := range l.list(dir) {
+	for _, entry := range l.listPrefix(dir, host) {
 		if MachineOf(string(entry.Key)) == host {
 			own = append(own, entry)
 		}
@@ -44,16 +46,16 @@ func (l ledger) listOf(dir registry.Key, host string) (own []registry.Listing) {
 }
 
 // read returns the record under a key, and whether there is a valid one.
-func read[T inventory.Token | inventory.Machine | revocation](l ledger, key registry.Key) (record T, ok bool) {
+func read[T inventory.Token | inventory.Machine | revocation | troubleRecord](l ledger, key registry.Key) (record T, ok bool) {
 	value, ok := l.value(key)
 	return record, ok && json.Unmarshal([]byte(value), &record) == nil
 }
 
 // readAll returns the valid records of a directory whose keys' names begin with a prefix.
-func readAll[T inventory.Token | inventory.Machine](l ledger, dir registry.Key, prefix string) (all []T) {
-	for _, entry := range l.list(dir) {
+func readAll[T inventory.Token | inventory.Machine | troubleRecord](l ledger, dir registry.Key, prefix string) (all []T) {
+	for _, entry := range l.listPrefix(dir, prefix) {
 		var record T
-		if strings.HasPrefix(entry.Key.Name(), prefix) && json.Unmarshal([]byte(entry.Value), &record) == nil {
+		if json.Unmarshal([]byte(entry.Value), &record) == nil {
 			all = append(all, record)
 		}
 	}
@@ -166,25 +168,12 @@ func (l ledger) setOnline(id string) error {
 	if !isOnline {
 		version = noVersion
 	}
-	return errors.Join(l.put(onlineDir.Child(id), version, onlineTTL), l.remove(expiredDir.Child(id)))
+	return errors.Join(l.put(onlineDir.Child(id), version, onlineTTL), l.remove(expiredDir.Child(id)), l.remove(rebootingDir.Child(id)))
 }
 
 // machines returns those whose key's name begins with a prefix.
 func (l ledger) machines(prefix string) []inventory.Machine {
 	return readAll[inventory.Machine](l, machinesDir, prefix)
-}
-
-// replace revokes a machine whose name goes to another one.
-func (l ledger) replace(old inventory.Machine, now time.Time, lifetime time.Duration) error {
-	until := now
-	if old.Expires.After(now) {
-		until = old.Expires
-	}
-	// A node that does not know of the revocation yet may renew the certificate once more.
-	if err := write(l, revokedDir.Child(old.ID), revocation{At: now, ReplacedUntil: until.Add(lifetime)}); err != nil {
-		return err
-	}
-	return l.remove(machineKey(old.Identity))
 }
 
 func refuse(code Code, format string, args ...any) error {

@@ -36,12 +36,13 @@ func TestLockout(t *testing.T) {
 	host := n.joins(request(n.token(pki.Host, false, "web"), "h", "web"))
 	later := time.Now().Add(DefaultLifetime + time.Hour)
 
-	must("", n.sweep(later))
+	n.goOffline(host)
+	n.sweepAfter(later, forgetGrace)
 	must("", n.noteLockout(foreign, someAddress, later))
 	must("", n.noteLockout(valid, someAddress, time.Now()))
 	must("", n.noteLockout(lb, someAddress, later))
 	must("", n.noteLockout(host, someAddress, later))
-	must("", n.sweep(later))
+	n.sweepAfter(later, forgetGrace)
 	if got := n.lockedOut(); !slices.Equal(got, []string{"lb", "h"}) || !slices.Equal(held, []string{"lb"}) {
 		t.Errorf("locked out: %v; holding up waits: %v", got, held)
 	}

@@ -46,8 +46,12 @@ type joinRequest struct {
 type checkInRequest struct {
 	// Addresses are those of its interfaces.
 	Addresses []string `json:"addresses,omitempty"`
-	// IsLast is set by a machine that shuts down. That frees its name.
-	IsLast bool `json:"last,omitempty"`
+	// IsLast is set by a program that stops. That frees the machine's name, unless Returns says that it only restarts or reboots.
+	IsLast  bool `json:"last,omitempty"`
+	Returns bool `json:"returns,omitempty"`
+	// Troubles are the details of all that an agent has. Agent tells the agents of one host apart.
+	Troubles map[inventory.TroubleKind]string `json:"troubles,omitempty"`
+	Agent    string                           `json:"agent,omitempty"`
 	// Metrics is nil for a program without a metrics port.
 	Metrics *metricsPort `json:"metrics,omitempty"`
 	// Version is the running program's version, or noVersion. Earlier releases leave it out.
@@ -137,6 +141,7 @@ const (
 	CodeNameTaken    Code = "name_taken"
 	CodeRevoked      Code = "revoked"     // the machine
 	CodeNeedsNewKey  Code = "new_key"     // the machine's key is revoked, and the token is newer than the revocation
+	CodeLimit        Code = "limit"       // too many machines have joined with the token
 	CodeCertificate  Code = "certificate" // missing, expired, or not of the cluster's CA
 )
 

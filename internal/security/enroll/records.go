@@ -31,6 +31,8 @@ const (
 	machinesDir  = Dir + "/machines"  // a [inventory.Machine] by role, name and ID
 	onlineDir    = Dir + "/online"    // a lease by the ID of a machine, with its version
 	expiredDir   = Dir + "/expired"   // a lease by the ID of a machine that shows an expired certificate
+	rebootingDir = Dir + "/rebooting" // a lease by the ID of a machine that has checked out and is going to return
+	troublesDir  = Dir + "/troubles"  // a lease with a [troubleRecord] by kind, role and name
 	restoredKey  = Dir + "/restored"  // until when a restore may have lost records
 	revokedDir   = Dir + "/revoked"   // a revocation by the ID of a machine, or by its role and name
 	addressesDir = Dir + "/addresses" // by the name of a node: those in its certificate
@@ -61,6 +63,8 @@ type revocation struct {
 	At time.Time `json:"at"`
 	// ReplacedUntil is set if another machine has taken the name. The record is removed after that time.
 	ReplacedUntil time.Time `json:"replaced_until,omitzero"`
+	// Until is that time for any other revocation; zero for unknown.
+	Until time.Time `json:"until,omitzero"`
 }
 
 var namePattern = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}$`)

@@ -15,6 +15,7 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/notify"
+	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
 	"rollcall/registry/client"
 )
@@ -35,6 +36,10 @@ func intervalOf(cert *x509.Certificate) time.Duration {
 type Renewer struct {
 	// Version is the program's version, which check-ins report. Set it before [Renewer.Start].
 	Version string
+	// Agent tells the agents of one host apart.
+	Agent string
+	// Returns reports whether the program stops only for a restart or a reboot. It may be nil.
+	Returns func() bool
 
 	log      *slog.Logger
 	faults   *faults.Set
@@ -49,11 +54,16 @@ type Renewer struct {
 	mu    sync.Mutex // guards what follows
 	certs map[client.TLSFiles][]string
 	links map[client.TLSFiles]*Link
+	// troubles are replaced, and never changed.
+	troubles map[inventory.TroubleKind]string
 }
 
 // NewRenewer returns a renewer without certificates. The set of faults may be nil.
 func NewRenewer(log *slog.Logger, set *faults.Set) *Renewer {
-	return &Renewer{log: log, faults: set, newNodes: make(chan struct{}, 1), wake: make(chan struct{}, 1), answered: map[client.TLSFiles]string{}}
+	return &Renewer{
+		log: log, faults: set,
+		newNodes: make(chan struct{}, 1), wake: make(chan struct{}, 1), answered: map[client.TLSFiles]string{},
+	}
 }
 
 // Use sets the credentials to renew, each with the endpoints that its owner uses. Those that are not from a join are ignored.
@@ -73,10 +83,36 @@ func (r *Renewer) Share(links map[client.TLSFiles]*Link) {
 	r.links = links
 }
 
+// Report has the status show a trouble of a host, from now until the detail is empty. A nil renewer reports nothing.
+func (r *Renewer) Report(kind inventory.TroubleKind, detail string) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.troubles[kind] == detail {
+		return
+	}
+	changed := map[inventory.TroubleKind]string{}
+	maps.Copy(changed, r.troubles)
+	changed[kind] = detail
+	r.troubles = changed
+	notify.Wake(r.wake)
+}
+
+// request returns what all check-ins say.
+func (r *Renewer) request() checkInRequest {
+	req := checkInRequest{Addresses: OwnAddresses(), Metrics: r.metricsPort(), Version: r.Version, Agent: r.Agent}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	req.Troubles = r.troubles
+	return req
+}
+
 // NewNodes gets a value when the cluster has nodes that the owner does not use yet. [Endpoints] returns them.
 func (r *Renewer) NewNodes() <-chan struct{} { return r.newNodes }
 
-// Start checks in regularly, until ctx ends or stop is called. Then it frees the name for a machine that replaces this one.
+// Start checks in regularly, until ctx ends or stop is called. Then it checks out, which may free the name.
 func (r *Renewer) Start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -157,7 +193,7 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 //   - The certificate is due. A kept connection is served once more after its certificate has expired, and that must not renew it.
 //   - The first node is in another network. That is how the cluster learns the host's address there.
 func (r *Renewer) send(ctx context.Context, files client.TLSFiles, cert *x509.Certificate, order []string) (*Answer, error) {
-	req := checkInRequest{Addresses: OwnAddresses(), Metrics: r.metricsPort(), Version: r.Version}
+	req := r.request()
 	r.mu.Lock()
 	link := r.links[files]
 	r.mu.Unlock()
@@ -185,7 +221,9 @@ const checkOutTimeout = time.Second
 func (r *Renewer) checkOut(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkOutTimeout)
 	defer cancel()
-	last := checkInRequest{IsLast: true, Metrics: r.metricsPort()}
+	last := r.request()
+	last.IsLast = true
+	last.Returns = r.Returns != nil && r.Returns()
 	for files, endpoint := range r.answered {
 		_, _ = last.send(ctx, files, Endpoints(files.Cert, []string{endpoint})) // Otherwise the name is free after onlineTTL.
 	}

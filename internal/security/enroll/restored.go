@@ -43,5 +43,5 @@ func (s *Service) publishRestore() error {
 func (a Admin) mayLackRecords(ctx context.Context) (bool, error) {
 	value, _, err := snapshot.Source{Client: a.Client}.Value(ctx, string(restoredKey))
 	until, _ := time.Parse(time.RFC3339, value) // Without a restore, it is zero.
-	return time.Now().Before(until), err
+	return a.Client.Now().Before(until), err
 }

@@ -51,7 +51,7 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]inventory.Mach
 		keys = append(keys, revokedNameKey(role, name))
 	}
 	for _, key := range keys {
-		if err := set(ctx, a.Client, key, revocation{At: time.Now().UTC()}); err != nil {
+		if err := set(ctx, a.Client, key, revocation{At: a.Client.Now().UTC()}); err != nil {
 			return nil, err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/security/quota"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -39,6 +40,8 @@ type Options struct {
 	// Hosts are those in the node's advertised URLs. Its certificate is reissued if it lacks one.
 	Hosts []string
 	Store *registry.Store
+	// Quota bounds the records that a token can cause. It may be nil.
+	Quota *quota.Book
 	// SharedURLs lead to any one of the nodes. With them, PeerTLS returns the settings for requests to other nodes.
 	SharedURLs []string
 	PeerTLS    func() (*tls.Config, error)
@@ -66,8 +69,8 @@ type Service struct {
 	opts   Options
 	ledger ledger
 	mu     sync.Mutex // serializes changes of the records, so that a name or a single-use token goes to one machine
-	// conflicts has, for each name of several online machines, since when that is so. mu guards it.
-	conflicts map[string]time.Time
+	// stopwatch times what the sweeps observe. mu guards it.
+	stopwatch stopwatch
 }
 
 // ReadCA reads the CA from a bundle of certificates and a key.
@@ -95,6 +98,18 @@ func (s *Service) Machine(cert *x509.Certificate) (pki.Identity, bool) {
 
 // CheckRevoked returns an error if a machine is revoked.
 func (s *Service) CheckRevoked(id pki.Identity) error { return s.ledger.checkRevoked(id) }
+
+// caNotice is how long before its expiry the CA gets a warning, unless that is more than a fifth of its lifetime.
+const caNotice = 180 * 24 * time.Hour
+
+// CAExpiry returns when the CA expires, and whether it is time to renew it. That is never so for a nil service.
+func (s *Service) CAExpiry(now time.Time) (expiry time.Time, isSoon bool) {
+	if s == nil {
+		return time.Time{}, false
+	}
+	ca := s.opts.CA.Cert
+	return ca.NotAfter, ca.NotAfter.Sub(now) < min(caNotice, ca.NotAfter.Sub(ca.NotBefore)/5)
+}
 
 // APIToken returns the identity of a valid API token. Its name is the token's ID.
 func (s *Service) APIToken(text string) (pki.Identity, error) {
@@ -154,11 +169,13 @@ const notReadyInterval = 200 * time.Millisecond
 func (s *Service) maintain(now time.Time) (time.Duration, error) {
 	cert, err := s.renewOwn(now)
 	err = errors.Join(err, s.publishRestore())
-	if s.opts.Ready() != nil {
-		return notReadyInterval, err
-	}
+	isReady := s.opts.Ready() == nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !isReady {
+		s.stopwatch.newRound()
+		return notReadyInterval, err
+	}
 	interval := checkInInterval
 	if cert != nil {
 		interval = intervalOf(cert)
@@ -235,8 +252,10 @@ func (s *Service) record(cert, used *x509.Certificate, from netip.Addr, now time
 	}
 	hasNewSource := noteSource(&m, from)
 	isAutoscaled := s.ledger.isAutoscaled(m)
-	if hasNewSource || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) || m.IsForgotten || m.IsAutoscaled != isAutoscaled {
+	isBack := m.IsForgotten || !m.Departed.IsZero()
+	if hasNewSource || isBack || !m.Expires.Equal(cert.NotAfter) || !m.Overdue.Equal(overdue) || m.IsAutoscaled != isAutoscaled {
 		m.IsForgotten = false
+		m.Departed = time.Time{}
 		m.IsAutoscaled = isAutoscaled
 		m.Identity, m.Expires, m.Overdue = id, cert.NotAfter, overdue
 		if from.IsValid() {

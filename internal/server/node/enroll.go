@@ -66,7 +66,7 @@ func (n *Node) openEnroll(version string) error {
 		return named("--ca-key", err)
 	}
 	o := enroll.Options{
-		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: n.cfg.certHosts(), Store: n.store, Log: n.log,
+		CA: ca, Lifetime: n.cfg.CertLifetime, Cert: n.cfg.TLS.Cert, Hosts: n.cfg.certHosts(), Store: n.store, Quota: n.quota, Log: n.log,
 		Ready: n.readyToEnroll, Members: n.enrollMembers, Cluster: n.cfg.sharedByNodes, Audit: n.addToAudit,
 		SharedURLs: n.cfg.SharedURLs, PeerTLS: n.peerTLS, DefaultService: n.cfg.DefaultService,
 		BalancerRuns: n.expectBalancer, DataDir: n.cfg.DataDir, IsSelfIssued: n.cfg.isSelfIssued, Version: version,

@@ -48,6 +48,8 @@ func (n *Node) warnings() []string {
 	warn(n.access != nil && n.access.Stats().Unusable, "access: failed to reload the rules file; see the log")
 	warn(n.tls != nil && n.tls.Stats().Unusable, "tls: failed to reload the TLS files; see the log")
 	warn(n.tls != nil && time.Now().After(n.tls.Stats().NotAfter), "tls: the certificate has expired")
+	expiry, isSoon := n.enroll.CAExpiry(time.Now())
+	warn(isSoon, "ca: the cluster's CA is valid only until "+expiry.UTC().Format(time.RFC3339))
 	warn(n.audit.Failing(), "audit: failed to write the audit log")
 	warn(n.cfg.Lbsync != "" && n.lbsync == nil, "lbsync: not running; see the log")
 	warn(n.cfg.Faults.Lines(faults.Source) != nil, "hooks: failed to read the queue; see the log")

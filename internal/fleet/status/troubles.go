@@ -1,0 +1,161 @@
+package status
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
+	"rollcall/internal/model/pki"
+)
+
+// These are the problems of machines that run and get no traffic, or will get none after their next start.
+
+// addTroubles adds one problem for each kind of trouble and role. It has the details of the first machine.
+func (s *Status) addTroubles() {
+	type group struct {
+		kind inventory.TroubleKind
+		role pki.Role
+	}
+	var troubled groups[group, inventory.Trouble]
+	for _, t := range s.joined.Troubles {
+		troubled.add(group{t.Kind, t.Role}, t)
+	}
+	for _, all := range troubled.all {
+		what, action := describeTrouble(all[0])
+		if what == "" { // A later release has written it.
+			continue
+		}
+		var others []string
+		for _, t := range all[1:] {
+			others = append(others, t.Name)
+		}
+		if others != nil {
+			what += " (likewise " + Some(others) + ")"
+		}
+		s.add(Problem{Severity: Degraded, Kind: OfMachine, Text: what, Action: action})
+	}
+}
+
+func describeTrouble(t inventory.Trouble) (what, action string) {
+	switch t.Kind {
+	case inventory.InvalidSettings:
+		return fmt.Sprintf("Host %s: %s", t.Name, t.Detail),
+			`"journalctl -u rollcall-host" there has the error. Correct it, and run "systemctl reload-or-restart rollcall-host".`
+	case inventory.Clone:
+		return fmt.Sprintf("The machine at %s is a clone of host %s (%s), and gets no traffic", t.Address, t.Name, t.Detail),
+			"Stop rollcall-host on the clone, or join it under its own name. See docs/troubleshooting.md#a-host-was-cloned."
+	case inventory.Replaced:
+		return fmt.Sprintf("The %s %s at %s is locked out, because another machine has joined with its name", t.Role, t.Name, t.Address),
+			`Stop it, or repeat "registry join" there with another --name and a new token.`
+	case inventory.Refused:
+		return fmt.Sprintf("The machine %s at %s has failed to join as a %s: %s", t.Name, t.Address, t.Role, t.Detail),
+			`Repeat "registry join" there, or replace the machine and correct its launch template. This is listed for an hour.`
+	}
+	return "", ""
+}
+
+// addNamesakes adds the hosts that run with the same name. A drain or a revocation of that name hits them all.
+func (s *Status) addNamesakes() {
+	var addresses groups[string, string]
+	for i := range s.joined.Machines {
+		m := &s.joined.Machines[i]
+		if m.Role == pki.Host && m.State == inventory.Online && s.hasOwnEntry(&m.Machine) {
+			addresses.add(m.Name, m.Address)
+		}
+	}
+	for name, all := range addresses.all {
+		if slices.Sort(all); len(slices.Compact(all)) > 1 {
+			s.add(Problem{
+				Severity: Degraded, Kind: OfMachine, Text: "Several hosts are named " + name + ": " + Some(all),
+				Action: "Give all but one another name. See docs/troubleshooting.md#a-host-was-cloned.",
+			})
+		}
+	}
+}
+
+// hasOwnEntry reports whether one of a host's services has an entry with its name and one of its addresses.
+func (s *Status) hasOwnEntry(m *inventory.Machine) bool {
+	return slices.ContainsFunc(m.Services, func(service string) bool {
+		one := s.serviceAt(path.Join(dirs.Services, service))
+		if one == nil {
+			return false
+		}
+		server, err := hoststate.Parse(one.Entries[m.Name].Value)
+		return err == nil && slices.Contains(m.Sources, server.Addr.Addr())
+	})
+}
+
+// serviceAt returns the service with a prefix, or nil.
+func (s *Status) serviceAt(prefix string) *snapshot.Service {
+	i, exists := slices.BinarySearchFunc(s.snap.Services, prefix, func(one *snapshot.Service, prefix string) int {
+		return strings.Compare(one.Prefix, prefix)
+	})
+	if !exists {
+		return nil
+	}
+	return s.snap.Services[i]
+}
+
+// addInheritedDrains adds the healthy hosts whose drain is older than their join. That is only a notice unless they have joined from a
+// launch template: whoever joins a machine by hand may want to test it first.
+func (s *Status) addInheritedDrains() {
+	if len(s.snap.Marks) == 0 {
+		return
+	}
+	joined := map[string]*inventory.Machine{}
+	for i := range s.joined.Machines {
+		m := &s.joined.Machines[i]
+		if m.Role == pki.Host && m.State == inventory.Online && m.Token != "" { // Without a token, the time of the join is unknown.
+			joined[m.Name] = &m.Machine
+		}
+	}
+	for _, one := range s.snap.Services {
+		var heirs groups[Health, *hoststate.Summary]
+		for i := range one.Hosts {
+			h := &one.Hosts[i]
+			name, _, _ := strings.Cut(h.Name, hoststate.ContainerSeparator)
+			m := joined[name]
+			switch {
+			case m == nil || !s.hasInheritedDrain(one, h, m):
+			case m.IsAutoscaled:
+				heirs.add(Degraded, h)
+			default:
+				heirs.add(NoBalancer, h)
+			}
+		}
+		for severity, hosts := range heirs.all {
+			s.add(s.ofHeirs(one, hosts, severity))
+		}
+	}
+}
+
+func (s *Status) hasInheritedDrain(one *snapshot.Service, h *hoststate.Summary, m *inventory.Machine) bool {
+	isOwnService := path.Dir(one.Prefix) == dirs.Services && slices.Contains(m.Services, path.Base(one.Prefix))
+	if !h.IsDrained || !isOwnService || !hoststate.WantsTraffic(one.Entries[h.Name].Value) {
+		return false
+	}
+	mark, _ := s.snap.Marks.Of(one.Key(h.Name), h.Machine, s.snap.At)
+	isRunningDeploy := s.snap.At.Before(mark.Turn)
+	isOlder := !mark.At.IsZero() && m.Joined.Sub(mark.At) >= time.Second // A mark has whole seconds.
+	return mark.IsOrder() && isOlder && !isRunningDeploy
+}
+
+func (s *Status) ofHeirs(one *snapshot.Service, hosts []*hoststate.Summary, severity Health) Problem {
+	first := hosts[0]
+	target := one.Key(first.Name)
+	if _, hasOwnMark := s.snap.Marks.Find(target, s.snap.At); !hasOwnMark {
+		target = first.Machine
+	}
+	const action = `Run "registry undrain %s --all", or drain it again if it should stay out of service.`
+	p := serviceJudge{Service: one}.ofHosts(hosts, fmt.Sprintf(action, text.ShellWord(target)))
+	p.Severity = severity
+	p.Text += ": healthy, but out of service by a drain from before the machine joined, " + first.Note
+	return p
+}
