@@ -36,9 +36,11 @@ type registerFlags struct {
 	audience      string // of that token
 	docker        bool
 	stopSignal    string
+	checkOnly     bool
 
-	loaded map[string]agent.Settings // the services of dir that are in use, by their files
-	faults *faults.Set
+	loaded  map[string]serviceFile // the files of dir that are in use, by their paths
+	invalid []invalidFile          // those that the latest load could not use
+	faults  *faults.Set
 	// engine is the address of Docker in a file of dir, and engineBase the rest of that file. They count at the start only.
 	engine     string
 	engineBase agent.Settings
@@ -80,7 +82,8 @@ immediately. The exit code is COMMAND's: 0 if the stop signal ended it, 127 if i
 found, 126 if it is not executable.
 
 --dir has one YAML file per service, with these flags as keys ("drain_timeout: 1m") and the
-command line as defaults. SIGHUP reloads the files; an invalid one changes nothing.`,
+command line as defaults. SIGHUP reloads the files; an invalid one changes nothing.
+Below /etc/rollcall, that also holds for a restart.`,
 		Example: "  registry register --key '/services/web/{hostname}' --value '{ip}:8080' --check http://127.0.0.1:8080/health",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); len(args) > 0 && dash != 0 {
@@ -96,7 +99,11 @@ command line as defaults. SIGHUP reloads the files; an invalid one changes nothi
 			if err == nil {
 				_, err = f.load(slog.New(slog.DiscardHandler))
 			}
+			if f.checkOnly {
+				return f.reportCheck(app, cmd, err)
+			}
 			if err != nil {
+				agentHomeOf(f.dir).announce(cmd.Context(), f.dir, f.describeInvalid())
 				return &usageError{cmd: cmd, err: app.origins.Locate(err)}
 			}
 			return f.run(cmd.Context(), app, host, args)
@@ -105,6 +112,7 @@ command line as defaults. SIGHUP reloads the files; an invalid one changes nothi
 	settings.DeferClient(cmd)
 	registerService(cmd.Flags(), &f.Settings)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory of service files, such as /etc/rollcall/register.d")
+	cmd.Flags().BoolVar(&f.checkOnly, "check-config", false, "validate the flags and the files of --dir, and exit")
 	cmd.Flags().BoolVar(&f.docker, "docker", false, "register containers labelled rollcall.service, from DOCKER_HOST or the default socket; see docs/docker.md")
 	cmd.Flags().StringVar(&f.stopSignal, "stop-signal", "SIGTERM", "signal that stops COMMAND, like STOPSIGNAL of its image")
 	cmd.Flags().StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
@@ -115,9 +123,22 @@ command line as defaults. SIGHUP reloads the files; an invalid one changes nothi
 	return cmd
 }
 
+// reportCheck ends --check-config, given the error of the first load.
+func (f *registerFlags) reportCheck(app *cli, cmd *cobra.Command, err error) error {
+	if f.invalid != nil {
+		return f.invalidError()
+	}
+	if err != nil {
+		return &usageError{cmd: cmd, err: app.origins.Locate(err)}
+	}
+	_, err = fmt.Fprintln(app.stdout, "the configuration is valid")
+	return err
+}
+
 // newHost returns a host that knows its cloud. It has yet to get a way to reload.
 func (f *registerFlags) newHost(log *slog.Logger) (*agent.Host, error) {
-	host := &agent.Host{Load: func() ([]agent.Settings, error) { return f.load(log) }, Log: log, Faults: f.faults}
+	host := &agent.Host{Dir: f.dir, Invalid: f.describeInvalid, Log: log, Faults: f.faults}
+	host.Load = func() ([]agent.Settings, error) { return f.loadAndSave(log) }
 	switch {
 	case f.hook != "" && f.Cloud == "":
 		return nil, errors.New("--lifecycle-hook requires --cloud")

@@ -1,10 +1,7 @@
 package lbsyncd
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -14,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/base/lastgood"
 	"rollcall/internal/base/stall"
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
@@ -100,41 +97,19 @@ func SavedState(path string) config.Option {
 
 func (h home) settingsFile() string { return filepath.Join(string(h), "last-good.yaml") }
 
-// lastGood returns the latest lbsync.yaml that was in use. It names commands to run, so it must belong to this user.
+// lastGood returns the latest lbsync.yaml that was in use.
 func (h home) lastGood() ([]byte, error) {
 	if h == "" {
 		return nil, fs.ErrNotExist
 	}
-	f, err := os.Open(h.settingsFile())
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // It was only read.
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || int(stat.Uid) != os.Geteuid() {
-		return nil, fmt.Errorf("%s belongs to another user", f.Name())
-	}
-	return io.ReadAll(f)
+	return lastgood.Read(h.settingsFile())
 }
 
-// saveLastGood keeps a copy of lbsync.yaml that only this user can read. If that fails, it removes the previous copy, which would undo
-// settings that are in use.
+// saveLastGood keeps a copy of lbsync.yaml.
 func (h home) saveLastGood(text []byte) error {
 	if h == "" {
 		return nil
 	}
 	defer stall.Enable()() // No syncer runs now, and the next one must not wait for the disk.
-	return stall.Save(h.settingsFile(), func() error {
-		saved, _ := h.lastGood() // An unreadable copy is replaced.
-		if bytes.Equal(saved, text) {
-			return nil
-		}
-		if err := atomicfile.WriteBytes(h.settingsFile(), text); err != nil {
-			return errors.Join(err, os.RemoveAll(h.settingsFile()))
-		}
-		return nil
-	})
+	return stall.Save(h.settingsFile(), func() error { return lastgood.Save(h.settingsFile(), text) })
 }

@@ -12,10 +12,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"rollcall/internal/base/knock"
 	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
-	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/internal/pageprobe"
 )
 
 const (
@@ -32,13 +33,13 @@ const (
 
 // A prober checks whether hosts accept connections. It is safe for concurrent use.
 type prober struct {
-	dial              knock.DialFunc
+	dial              pageprobe.DialFunc
 	slots, routeSlots chan struct{}
 	leases            *rate.Limiter // see [Service.readLease]
 }
 
 // newProber returns a prober. A nil dial uses the network.
-func newProber(dial knock.DialFunc) *prober {
+func newProber(dial pageprobe.DialFunc) *prober {
 	if dial == nil {
 		dial = knock.NewDialer().DialContext
 	}
@@ -87,7 +88,7 @@ func (p *prober) try(ctx context.Context, addr netip.AddrPort, slots chan struct
 
 // Works reports whether a host answers a request before ctx ends. It is false for a service whose hosts are not to be probed.
 func (s *Service) Works(ctx context.Context, addr netip.AddrPort) bool {
-	return s.conf.Probe != config.ProbeNone && knock.Request(ctx, s.prober.dial, addr, s.balancing()) == guard.AnswerGood
+	return s.conf.Probe != config.ProbeNone && pageprobe.Request(ctx, s.prober.dial, addr, s.balancing()) == guard.AnswerGood
 }
 
 // provesDeath tells whether an error shows that the host is dead. Local errors, such as too many open files or no route

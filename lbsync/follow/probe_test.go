@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/internal/pageprobe"
 	"rollcall/lbsync/lbtest/ports"
 )
 
@@ -33,7 +33,7 @@ func dialError(errno syscall.Errno) error {
 }
 
 // answers is a dial that gives one error after another; nil is a connection.
-func answers(errs ...error) (dial knock.DialFunc, dialed *atomic.Int32) {
+func answers(errs ...error) (dial pageprobe.DialFunc, dialed *atomic.Int32) {
 	dialed = new(atomic.Int32)
 	return func(context.Context, string, string) (net.Conn, error) {
 		if err := errs[dialed.Add(1)-1]; err != nil {

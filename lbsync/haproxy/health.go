@@ -11,11 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rollcall/internal/base/knock"
 	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxyapi"
-	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/internal/pageprobe"
 )
 
 const (
@@ -365,7 +366,7 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	for name, w := range k.backends {
 		for _, addr := range w.probes {
 			probes.Go(func() {
-				answer := knock.Request(ctx, knock.NewDialer().DialContext, addr, (*k.services.Load())[name].Balancing)
+				answer := pageprobe.Request(ctx, knock.NewDialer().DialContext, addr, (*k.services.Load())[name].Balancing)
 				k.mu.Lock()
 				defer k.mu.Unlock()
 				w.checks.Answered(addr, answer)

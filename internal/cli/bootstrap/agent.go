@@ -40,6 +40,7 @@ func (a *agentRole) prepare(_ context.Context, view *enroll.Answer) error { //no
 func (a *agentRole) service() service {
 	s := ownService("rollcall-host", reload, "register", "--dir="+a.etc("register.d"))
 	s.followsApplications = true
+	s.reloadsPartly = true
 	if a.isNew { // systemd gives the service access to the state directory when it starts it.
 		s.onChange = restart
 	}

@@ -26,6 +26,8 @@ type service struct {
 	onChange action
 	// followsApplications is true if operators order their own units before this one.
 	followsApplications bool
+	// reloadsPartly is true if a reload takes up the valid files although it fails for another one.
+	reloadsPartly bool
 }
 
 type action string
@@ -94,11 +96,22 @@ func (m *machine) start(ctx context.Context, s service) error {
 	case m.NoStart:
 		m.say("To start it: %s", s.commandLine())
 	case hasUnit:
-		if err := errors.Join(systemctl(ctx, "enable", s.unit), systemctl(ctx, s.startArgs(ctx)...)); err != nil {
-			return m.failed(ctx, s, err)
-		}
+		return m.startUnit(ctx, s)
 	default:
 		return m.startInBackground(ctx, s)
+	}
+	return nil
+}
+
+func (m *machine) startUnit(ctx context.Context, s service) error {
+	enableErr := systemctl(ctx, "enable", s.unit)
+	err := systemctl(ctx, s.startArgs(ctx)...)
+	if err != nil && s.reloadsPartly && s.onChange == reload && s.property(ctx, "ActiveState") == "active" {
+		m.say("Warning: %s has an invalid file; read %s.", s.unit, m.logOf(ctx, s))
+		err = nil
+	}
+	if err = errors.Join(enableErr, err); err != nil {
+		return m.failed(ctx, s, err)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/httpprobe"
+	"rollcall/internal/base/knock"
 	"rollcall/internal/model/healthcheck"
 	"rollcall/internal/model/pool"
 	"rollcall/lbsync/config"
@@ -275,9 +276,10 @@ func (try probe) within(ctx context.Context, timeout time.Duration) error {
 	return err
 }
 
+// tcpProbe leaves no line in the server's log.
 func tcpProbe(address string) probe {
 	return func(ctx context.Context) error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		conn, err := knock.NewDialer().DialContext(ctx, "tcp", address)
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/systemd"
+	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/security/enroll"
@@ -29,6 +30,9 @@ const readyTimeout = 10 * time.Second
 type Host struct {
 	// Load returns the settings of all services. Keys must differ.
 	Load func() ([]Settings, error)
+	// Dir is the directory that they are in, and Invalid says which of its files the latest Load could not use. Both may be zero.
+	Dir     string
+	Invalid func() string
 	// Reload has the settings loaded again for each value.
 	Reload <-chan os.Signal
 	// Find reports the services that there are beside those of Load, whenever they change. It returns soon after ctx has ended. It may be nil.
@@ -64,6 +68,7 @@ type Host struct {
 	clients   map[string]connection // of these services
 	services  map[string]*running   // by key
 	dirs      sync.Map              // the directory for each name of a service
+	originals originals
 	group     sync.WaitGroup
 	notice    string             // why the machine has to leave, empty if it stays
 	isWarming bool               // whether it has started only to wait in a warm pool
@@ -93,6 +98,8 @@ func (h *Host) Run(ctx, patience context.Context) error {
 	}
 	h.renewer = enroll.NewRenewer(h.Log, h.Faults)
 	h.renewer.Version = h.Version
+	h.renewer.Agent = h.Dir
+	h.renewer.Returns = systemd.Returns
 	h.renewer.Announce(pki.Host, h.MetricsAddr)
 	defer h.renewer.Start(patience)()
 	notices := h.followMachine(ctx)
@@ -179,6 +186,9 @@ func (h *Host) count() (registered, all int) {
 // load has the services be as the settings say now.
 func (h *Host) load(ctx, patience context.Context) error {
 	all, err := h.Load()
+	if h.Invalid != nil {
+		h.renewer.Report(inventory.InvalidSettings, h.Invalid())
+	}
 	if err != nil {
 		return err
 	}

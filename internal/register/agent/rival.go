@@ -20,13 +20,23 @@ import (
 // awaitKey waits while another machine keeps the service's key alive. It returns false if ctx ends before.
 func (s *Service) awaitKey(ctx, patience context.Context) bool {
 	var told time.Time
+	var other original
+	defer s.host.originals.set(s.host.renewer, s.entry.key, "")
 	for pause := time.Duration(0); ; sleep.For(ctx, pause) {
 		asking, cancel := context.WithTimeout(patience, dialTimeout)
 		present, err := s.read(asking, s.entry.key)
 		cancel()
+		isTaken := err == nil && present.TTL > 0 && s.isOfOtherMachine(present.Value)
+		if isTaken {
+			other.observe(ctx, s, present.Value)
+		}
 		switch {
 		case err != nil && pause > 0: // The other one may still be there.
-		case err != nil || present.TTL == 0 || !s.isOfOtherMachine(present.Value):
+			other.lastSeen = time.Now()
+		case !isTaken && other.mayReturn():
+			err = fmt.Errorf("this machine is a clone of the one at %s, which may only be rebooting; restart the agent to take its place",
+				other.address)
+		case !isTaken:
 			return true
 		case time.Since(told) >= hoststate.RivalInterval && hoststate.RivalIn(present.Value) == "" && ctx.Err() == nil:
 			if err := s.checkKey(ctx); errors.Is(err, machines.ErrNotHost) {

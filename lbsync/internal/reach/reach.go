@@ -11,9 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"rollcall/internal/base/knock"
 	"rollcall/internal/base/notify"
 	"rollcall/internal/model/pool"
-	"rollcall/lbsync/internal/knock"
+	"rollcall/lbsync/internal/pageprobe"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/serving"
 )
@@ -50,7 +51,7 @@ type Subject struct {
 
 // A Checker probes the hosts of one load balancer. It is safe for concurrent use.
 type Checker struct {
-	dial        knock.DialFunc
+	dial        pageprobe.DialFunc
 	readNetwork func() (procs.Network, error)
 	added       chan struct{} // one slot: there are new hosts
 	nextLook    time.Time     // owned by Run

@@ -1,4 +1,5 @@
-package knock
+// Package pageprobe asks a host for a page, as a visitor would.
+package pageprobe
 
 import (
 	"cmp"

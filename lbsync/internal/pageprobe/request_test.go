@@ -1,4 +1,4 @@
-package knock
+package pageprobe
 
 import (
 	"bufio"
@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/base/knock"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 )
@@ -54,7 +55,7 @@ func TestRequest(t *testing.T) {
 	} {
 		_, hostPort, _ := strings.Cut(tt.server.URL, "://")
 		addr := netip.MustParseAddrPort(hostPort)
-		if got := Request(t.Context(), NewDialer().DialContext, addr, tt.b); got != tt.want {
+		if got := Request(t.Context(), knock.NewDialer().DialContext, addr, tt.b); got != tt.want {
 			t.Errorf("%s with %+v: %d, want %d", tt.server.URL, tt.b, got, tt.want)
 		}
 	}
