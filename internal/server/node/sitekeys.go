@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"path"
 
@@ -16,8 +18,12 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// maxKeysRequest is the size of the largest request for private keys in bytes.
-const maxKeysRequest = 256 << 10
+const (
+	// maxKeysRequest is the size of the largest request for private keys in bytes.
+	maxKeysRequest = 256 << 10
+	// maxRepeats keeps a request from costing much more than opening all stored certificates once.
+	maxRepeats = 100
+)
 
 func readKeyring(caKeyPath string) (*sitekeys.Keyring, error) {
 	caKey, err := smallfile.Read(caKeyPath)
@@ -102,17 +108,37 @@ func (n *Node) admitKeysRequest(w http.ResponseWriter, r *http.Request, authoriz
 	return true
 }
 
-// writeSiteKeys answers with one result for each key of the form.
+// writeSiteKeys answers with one result for each key of the form. It sends each at once, because a short key can name a large certificate.
 func writeSiteKeys(w http.ResponseWriter, r *http.Request, convert func(key string) (client.SiteKey, error)) {
-	results := []client.SiteKey{}
-	for _, key := range r.PostForm["key"] {
+	keys := r.PostForm["key"]
+	if countRepeats(keys) > maxRepeats {
+		http.Error(w, fmt.Sprintf("the request repeats keys more than %d times; send each key once", maxRepeats), http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	_, _ = io.WriteString(w, "[") // If the client is gone, a later write fails too.
+	for i, key := range keys {
 		result, err := convert(key)
 		if err != nil {
 			result.Error = err.Error()
 		}
-		results = append(results, result)
+		encoded, _ := json.Marshal(result) //nolint:errchkjson // It has only strings.
+		if i > 0 {
+			_, _ = io.WriteString(w, ",")
+		}
+		if _, err := w.Write(encoded); err != nil {
+			return
+		}
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	_ = json.NewEncoder(w).Encode(results) // The client is gone if this fails.
+	_, _ = io.WriteString(w, "]\n")
+}
+
+// countRepeats returns how many keys are the same as an earlier one, in any spelling.
+func countRepeats(keys []string) int {
+	distinct := map[string]bool{}
+	for _, key := range keys {
+		distinct[path.Clean("/"+key)] = true
+	}
+	return len(keys) - len(distinct)
 }
