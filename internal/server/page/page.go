@@ -5,6 +5,7 @@ package page
 import (
 	"context"
 	"embed"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -98,9 +99,17 @@ func redirect(w http.ResponseWriter, to string) {
 const Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; " +
 	"base-uri 'none'; frame-ancestors 'none'"
 
+// maxForm is the size of the largest request body in bytes. Without a limit, net/http writes a multipart form of any size to the disk.
+const maxForm = 1 << 20
+
 func protect(next http.Handler) http.Handler {
+	next = http.MaxBytesHandler(next, maxForm)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header(), Policy)
+		if r.ContentLength > maxForm {
+			http.Error(w, fmt.Sprintf("The form is larger than the limit of %d MiB.", maxForm>>20), http.StatusRequestEntityTooLarge)
+			return
+		}
 		next.ServeHTTP(w, r)
 	})
 }

@@ -65,12 +65,13 @@ func (p *Page) formerView(id, query string) *view {
 func newView(l *look, query string, may permissions, last *view) *view {
 	v := &view{id: l.id + may.id, query: query, rows: make(map[string]renderedRow, len(last.rows)), changes: map[string][]string{}}
 	v.summary = newElement("summary", "summary", may.restrict(l.summary))
+	lowerQuery := strings.ToLower(query)
 	if routes := l.routeTable(query); len(routes.rows) > 0 {
 		v.tables = append(v.tables, routes)
 	}
 	folded := table{id: "services", kind: "services", head: newElement("no-columns", "servicesh", nil)}
 	for _, s := range l.services {
-		hosts, isFound := search(s.Of, query)
+		hosts, isFound := search(s.Of, lowerQuery)
 		if !isFound {
 			continue
 		}
@@ -121,9 +122,9 @@ func (v *view) reusing(last *view) func(string, hostRow, columns) element {
 	}
 }
 
-// search returns the hosts whose key, address, state, zone or machine has a text, and whether the service or some host is found.
+// search returns the hosts whose key, address, state, zone or machine has a lower-case text, and whether the service or some host
+// is found.
 func search(s *snapshot.Service, query string) (hosts []hoststate.Summary, isFound bool) {
-	query = strings.ToLower(query)
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), query) }
 	dir := s.Prefix + "/"
 	if has(dir) {
