@@ -160,9 +160,13 @@ func discover(w http.ResponseWriter, r *http.Request, all []pool.Pool) {
 
 // named returns the pools of the given names.
 func named(pools []pool.Pool, names ...string) []pool.Pool {
+	isWanted := map[string]bool{}
+	for _, name := range names {
+		isWanted[name] = true
+	}
 	var out []pool.Pool
 	for _, p := range pools {
-		if slices.Contains(names, p.Name) {
+		if isWanted[p.Name] {
 			out = append(out, p)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"rollcall/internal/model/pool"
 )
@@ -116,5 +117,20 @@ func TestDiscovery(t *testing.T) {
 	}
 	if got := ask(h, http.MethodGet, PathDiscovery, ""); got.code != 405 {
 		t.Errorf("GET: %d", got.code)
+	}
+}
+
+// Comparing each name with each service would take about a minute.
+func TestManyNamesCostLittle(t *testing.T) {
+	pools := make([]pool.Pool, 100_000)
+	for i := range pools {
+		pools[i].Name = "web"
+	}
+	pools[0].Name = "api"
+	body := `{"resource_names": [` + strings.Repeat(`"old",`, 150_000) + `"api"]}`
+	start := time.Now()
+	ask(Handler(fixed(true, pools...)), http.MethodPost, PathDiscovery, body)
+	if took := time.Since(start); took > 10*time.Second {
+		t.Errorf("one request took %v", took)
 	}
 }
