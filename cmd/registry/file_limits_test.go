@@ -45,3 +45,17 @@ func TestLargeFilesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeStandardInputIsRefused(t *testing.T) {
+	t.Parallel()
+	for line, limit := range map[string]string{"set /a": "8 MiB", "mk /a": "8 MiB", "update /a": "8 MiB", "https set -": "1 MiB"} {
+		env := testEnv(strings.Fields(line + " --endpoints http://127.0.0.1:1 --rounds 1"))
+		input := strings.NewReader(strings.Repeat("x", 9<<20))
+		env.stdin = input
+		got := runCommand(t.Context(), env)
+		namesLimit := strings.Contains(got.stderr, "standard input") && strings.Contains(got.stderr, limit)
+		if got.code != exitFailure || input.Len() == 0 || !namesLimit {
+			t.Errorf("%s: exit code %d with %d bytes unread: %.300s", line, got.code, input.Len(), got.stderr)
+		}
+	}
+}

@@ -162,9 +162,12 @@ func valueArg(app *cli, cmd *cobra.Command, args []string) (string, error) {
 	if isTerminal(app.stdin) {
 		return "", missing
 	}
-	value, err := io.ReadAll(app.stdin)
+	value, err := io.ReadAll(io.LimitReader(app.stdin, node.LargestBody+1))
 	if err != nil {
 		return "", fmt.Errorf("failed to read the value from standard input: %w", err)
+	}
+	if len(value) > node.LargestBody {
+		return "", fmt.Errorf("standard input is larger than the limit of %d MiB; no node accepts such a value", node.LargestBody>>20)
 	}
 	if len(value) == 0 {
 		return "", missing

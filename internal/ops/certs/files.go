@@ -81,7 +81,7 @@ func (c *contents) addFile(content []byte) error {
 	blocks := pemBlock.FindAllStringSubmatch(decoded, -1)
 	switch {
 	case len(content) > maxFile:
-		return errors.New("the file is too large for a certificate or key")
+		return fmt.Errorf("the file is too large for a certificate or key; the limit is %d MiB", maxFile>>20)
 	case len(blocks) != strings.Count(decoded, "-----BEGIN"):
 		return errors.New("a PEM block has no END line; copy the whole file again")
 	case len(blocks) == 0:

@@ -94,17 +94,17 @@ func DefaultConfig() Config {
 	}
 }
 
-// maxMaxBody is the most that a request may hold: what one node takes the others must
+// LargestBody is the most that a request may hold: what one node takes the others must
 // take, too, and they refuse records above 9 MiB.
-const maxMaxBody = 8 << 20
+const LargestBody = 8 << 20
 
 // Validate refuses settings that cannot work. Errors name the flags of "registry serve".
 func (c *Config) Validate() error {
 	if _, err := httpapi.NewOrigins(c.CORS); err != nil {
 		return fmt.Errorf("--cors: %w", err)
 	}
-	if c.MaxBody < 1 || c.MaxBody > maxMaxBody {
-		return fmt.Errorf("--max-body %d: must be from 1 to %d", c.MaxBody, int64(maxMaxBody))
+	if c.MaxBody < 1 || c.MaxBody > LargestBody {
+		return fmt.Errorf("--max-body %d: must be from 1 to %d", c.MaxBody, int64(LargestBody))
 	}
 	if err := c.Limits.validate(c.MaxBody); err != nil {
 		return err

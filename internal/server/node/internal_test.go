@@ -69,7 +69,7 @@ func TestLargestEntryIsKept(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			kept := make(chan error, 1)
 			go func() { kept <- s.Persist(ctx) }()
-			if _, err := s.Put(key, registry.PutOptions{Value: strings.Repeat("v", maxMaxBody)}); err != nil {
+			if _, err := s.Put(key, registry.PutOptions{Value: strings.Repeat("v", LargestBody)}); err != nil {
 				t.Error(err)
 			}
 			cancel()
