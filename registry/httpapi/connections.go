@@ -45,6 +45,8 @@ func ConnectionRoom() int {
 // listener that stopped to accept instead, as netutil.LimitListener does, would leave the
 // health probes in the kernel's queue behind clients that only sit there.
 type connections struct {
+	areShort bool // see [ClientLimitOptions.ShortRequests]
+
 	limit   int
 	refused func() // is called for each request or connection that finds no room
 	evicted atomic.Uint64
@@ -53,6 +55,7 @@ type connections struct {
 	mu   sync.Mutex
 	open int
 	idle list.List // of *conn with no request under way, the longest idle first
+	busy list.List // of the other *conn if areShort, the oldest request first
 }
 
 // conn is an open connection.
@@ -65,8 +68,8 @@ type conn struct {
 	look    atomic.Pointer[context.CancelFunc] // is called when it ends; nil without a watch
 
 	// Guarded by all.mu.
-	place  *list.Element // in all.idle, nil while a request is under way
-	since  time.Time     // when it became idle
+	place  *list.Element // in all.idle or all.busy, nil in neither
+	since  time.Time     // when it got that place
 	closed bool
 }
 
@@ -89,6 +92,10 @@ func (cl *ClientLimits) Bound(s *http.Server, l net.Listener) net.Listener {
 		return ctx
 	}
 	s.RegisterOnShutdown(func() { time.AfterFunc(idleGrace, cl.conns.closeIdle) })
+	if cl.conns.areShort {
+		s.MaxHeaderBytes = maxShortHeader
+		s.Handler = limitHandlers(s.Handler, cl.conns.limit)
+	}
 	return &boundListener{l, &cl.conns}
 }
 
@@ -192,9 +199,15 @@ func (s *connections) take(c net.Conn) *conn {
 	return own
 }
 
-// evict closes the connection that has been idle for longest, if that is long enough.
+// evict closes the connection that has been idle for longest, if that is long enough. Where requests are short, it always closes one.
 func (s *connections) evict() {
-	if victim := s.longestIdle(time.Now()); victim != nil {
+	var victim *conn
+	if s.areShort {
+		victim = s.oldestOfLargestClient()
+	} else {
+		victim = s.longestIdle(time.Now())
+	}
+	if victim != nil {
 		s.evicted.Add(1)
 		victim.Close()
 	}
@@ -226,8 +239,13 @@ func (s *connections) follow(c *conn, state http.ConnState) {
 	switch {
 	case c.closed:
 	case state == http.StateActive:
-		s.wakeLocked(c)
+		s.unlistLocked(c)
+		if s.areShort {
+			c.since = time.Now()
+			c.place = s.busy.PushBack(c)
+		}
 	case state == http.StateIdle:
+		s.unlistLocked(c)
 		s.restLocked(c)
 	}
 }
@@ -237,9 +255,10 @@ func (s *connections) restLocked(c *conn) {
 	c.place = s.idle.PushBack(c)
 }
 
-func (s *connections) wakeLocked(c *conn) {
+func (s *connections) unlistLocked(c *conn) {
 	if c.place != nil {
-		s.idle.Remove(c.place)
+		s.idle.Remove(c.place) // A list ignores the elements of another.
+		s.busy.Remove(c.place)
 		c.place = nil
 	}
 }
@@ -259,7 +278,7 @@ func (s *connections) drop(c *conn) {
 	}
 	c.closed = true
 	s.open--
-	s.wakeLocked(c)
+	s.unlistLocked(c)
 	if c.spare {
 		s.spares.Add(-1)
 	}
@@ -291,6 +310,9 @@ func (a *api) probesFirst(next http.Handler) http.Handler {
 			return
 		}
 		w.Header().Set("Connection", "close") // leave room for the next
+		if r.ContentLength != 0 {             // net/http waits for the body, also if nobody reads it.
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(idleGrace)) // The fast path has none, and needs none.
+		}
 		if isProbe(r.URL.Path) {
 			next.ServeHTTP(w, r)
 			return

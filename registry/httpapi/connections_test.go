@@ -208,3 +208,19 @@ func TestNoFileDescriptorsLeft(t *testing.T) {
 		l.dial(t).want("/livez", http.StatusOK)
 	})
 }
+
+func TestBodiesDoNotHoldSparePlaces(t *testing.T) {
+	inBoundServer(t, func(t *testing.T, l *pipes, _ *ClientLimits) {
+		t.Helper()
+		for range 2 {
+			l.dial(t).want("/v2/keys/a?wait=true", http.StatusOK)
+		}
+		for range spareConnections {
+			stalled := l.dial(t)
+			fmt.Fprint(stalled, "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n")
+			go func() { _, _ = io.Copy(io.Discard, stalled) }() // It ends with the connection.
+		}
+		time.Sleep(2 * time.Second)
+		l.dial(t).want("/livez", http.StatusOK)
+	})
+}

@@ -24,6 +24,9 @@ type ClientLimitOptions struct {
 	WatchesPerClient int
 	// Connections is how many connections may be open, see [ClientLimits.Bound]. It is at most [ConnectionRoom].
 	Connections int
+	// ShortRequests says that the server has no watches and no other request that must last. A new connection then always gets a place,
+	// and the server's handler must be set before [ClientLimits.Bound].
+	ShortRequests bool
 	// Answers is how many bytes of large answers may be in memory, see [ClientLimits.beginAnswer].
 	Answers int64
 }
@@ -74,6 +77,7 @@ func NewClientLimits(o ClientLimitOptions) *ClientLimits {
 	if o.Connections > 0 {
 		cl.conns.limit = min(cl.conns.limit, o.Connections)
 	}
+	cl.conns.areShort = o.ShortRequests
 	cl.conns.refused = func() { cl.refusals[LimitConnections].Add(1) }
 	if o.Rate > 0 {
 		cl.rates = newRates(o.Rate)
@@ -157,8 +161,9 @@ type refusal struct {
 const ipv6Network = 64
 
 // clientOf returns the client of a request, or the zero address if it is unknown.
-func clientOf(r *http.Request) netip.Addr {
-	addr := addressOf(r)
+func clientOf(r *http.Request) netip.Addr { return clientAt(addressOf(r)) }
+
+func clientAt(addr netip.Addr) netip.Addr {
 	if addr.Is6() {
 		return netip.PrefixFrom(addr, ipv6Network).Masked().Addr()
 	}
