@@ -18,7 +18,6 @@ import (
 	"rollcall/internal/register/agent"
 	"rollcall/internal/security/monitoring"
 	"rollcall/metrics"
-	"rollcall/registry/httpapi"
 )
 
 // serveMetrics answers requests for /metrics and /status at the address of --metrics-listen until ctx ends. Without an address it does nothing.
@@ -40,7 +39,7 @@ func (app *cli) serveMetrics(ctx context.Context, address string, handler http.H
 		})
 	}
 	go func() {
-		if err := httpapi.Serve(ctx, l, mux, app.log); err != nil {
+		if err := monitoring.Serve(ctx, l, mux, app.log); err != nil {
 			app.log.ErrorContext(ctx, "metrics server failed", "error", err)
 		}
 	}()

@@ -71,7 +71,8 @@ func (s *Supervisor) serve(ctx context.Context) error {
 	}
 	handler := httpapi.KeepLocal(s.listener, nil, Handler(s, s.options.Version, collectors...))
 	server := httpapi.NewServer(s.tls.Protect(s.revoked.protect(handler), refuseClient), s.log)
-	listener := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: s.options.Connections}).Bound(server, s.listener)
+	limits := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: s.options.Connections, ShortRequests: true})
+	listener := limits.Bound(server, s.listener)
 	return httpapi.ServeWith(ctx, server, s.tls.Listen(server, listener), s.log)
 }
 

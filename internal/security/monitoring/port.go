@@ -62,15 +62,20 @@ func (p Port) Serve(ctx context.Context, address string) (net.Addr, error) {
 		return nil, err
 	}
 	admitsPublic := host != "" || enroll.NetworkOf(p.TLS.Cert).IsPublic()
-	server := httpapi.NewServer(p.handler(admitsPublic), p.Log)
-	limited := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: maxConnections}).Bound(server, l)
 	go func() {
-		err := httpapi.ServeWith(ctx, server, limited, p.Log)
+		err := Serve(ctx, l, p.handler(admitsPublic), p.Log)
 		if err != nil {
 			p.Log.ErrorContext(ctx, "monitoring port failed", "error", err)
 		}
 	}()
 	return l.Addr(), nil
+}
+
+// Serve serves a handler for probes and scrapes until ctx ends. Clients that stall cannot keep others out.
+func Serve(ctx context.Context, l net.Listener, handler http.Handler, log *slog.Logger) error {
+	server := httpapi.NewServer(handler, log)
+	limits := httpapi.NewClientLimits(httpapi.ClientLimitOptions{Connections: maxConnections, ShortRequests: true})
+	return httpapi.ServeWith(ctx, server, limits.Bound(server, l), log)
 }
 
 // handler gives everybody the probe, because a cloud's health checks may come from public addresses. The metrics name services and sites.

@@ -1,7 +1,9 @@
 package monitoring
 
 import (
+	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -60,5 +62,44 @@ func TestApplicationKeepsItsPort(t *testing.T) {
 	p := Port{Reserved: []string{"0"}, Log: slog.New(slog.DiscardHandler)}
 	if address, err := p.Serve(t.Context(), "127.0.0.1:0"); err == nil {
 		t.Errorf("opened %s", address)
+	}
+}
+
+func TestStalledClientsLeaveRoomForTheProbe(t *testing.T) {
+	for name, request := range map[string]string{
+		"nothing":        "",
+		"half a header":  "GET /readyz HTTP/1.1\r\nHo",
+		"no body":        "GET /readyz HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n",
+		"no chunk":       "POST /readyz HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
+		"endless scrape": "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := Port{
+				Ready:   http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+				Metrics: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }),
+				Log:     slog.New(slog.DiscardHandler),
+			}
+			address, err := p.Serve(t.Context(), "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 200 {
+				c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address.String())
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { c.Close() })
+				_, _ = io.WriteString(c, request) // The port may have closed it.
+			}
+			probe, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address.String()+"/readyz", nil)
+			response, err := new(http.Transport).RoundTrip(probe)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			if response.StatusCode != http.StatusOK {
+				t.Error(response.Status)
+			}
+		})
 	}
 }
