@@ -20,7 +20,8 @@ func newServicesCommand(app *cli) *cobra.Command {
 		SuggestFor: []string{"list", "catalog", "backends", "upstreams", "pools"},
 		Short:      "List services with their health and host counts",
 		Long: `List services with their health, traffic and host counts. A service is a directory that a
-load balancer follows, or that contains IP addresses. For its settings, see "registry service".`,
+load balancer follows, or that contains IP addresses. Outside /services, addresses without a TTL
+count only if the directory has no other values. For a service's settings, see "registry service".`,
 		Example: "  registry services",
 		Args:    listArgs,
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {

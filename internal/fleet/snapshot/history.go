@@ -34,6 +34,7 @@ func (s Source) addHistory(ctx context.Context, snap *Snapshot, all services, r 
 	for _, f := range r.in(DismissalDir) {
 		dismissed[f.Key], _ = time.Parse(time.RFC3339Nano, f.Value) // Another value dismisses nothing.
 	}
+	changes = slices.DeleteFunc(changes, func(c client.HostChange) bool { return !snap.wasHost(all, c.Key, c.Value) })
 	root := s.Roots()[0]
 	for _, c := range changes {
 		isLost := c.Expired && now.Sub(c.Ended) <= reports.AbsenceTTL && !gaveNotice(c, snap.Marks)

@@ -36,6 +36,14 @@ func (r *reported) off(present []Balancer) []OffBalancer {
 	return slices.SortedFunc(maps.Values(byName), func(a, b OffBalancer) int { return strings.Compare(a.Name, b.Name) })
 }
 
+// offPrefixes returns what the load balancers that are off have followed.
+func (r *reported) offPrefixes() (prefixes []string) {
+	for _, b := range r.off(nil) {
+		prefixes = append(prefixes, b.Prefixes...)
+	}
+	return prefixes
+}
+
 // lastReports returns the load balancers whose reports say that they have shut down, by their names.
 func (r *reported) lastReports() map[string]OffBalancer {
 	byName := map[string]OffBalancer{}

@@ -12,7 +12,7 @@ import (
 )
 
 // FindServices returns those that a name stands for: a directory with the services below it, a name in lbsync.yaml, or a directory in
-// /services. What load balancers follow comes before what they do not.
+// /services. What load balancers follow comes before what they do not. A directory with settings beside its hosts comes last.
 func (s *Snapshot) FindServices(name string) []*Service {
 	var balancers []hoststate.Balancer
 	for _, one := range s.Services {
@@ -28,7 +28,11 @@ func (s *Snapshot) FindServices(name string) []*Service {
 	if found := filter(func(prefix string) bool { return IsAtOrBelow(prefix, dir) }); len(found) > 0 {
 		return found
 	}
-	return filter(func(prefix string) bool { return prefix == joinedDir(name) })
+	found := filter(func(prefix string) bool { return prefix == joinedDir(name) })
+	if len(found) > 0 || dir == "/" {
+		return found
+	}
+	return without(s.mixed, func(one *Service) bool { return !IsAtOrBelow(one.Prefix, dir) })
 }
 
 // followedBy returns the prefixes of those load balancers that a name of a service stands for. They are sorted by prefix.

@@ -18,7 +18,7 @@ import (
 var ErrNoHost = errors.New("no host matches")
 
 // Resolve returns the key of the one host with a name. A key stands for itself, registered or not. Hosts that have expired or were
-// removed count only if no other host matches.
+// removed count only if no other host matches, and after them those in a directory with settings.
 func (s Source) Resolve(ctx context.Context, name Name) (string, error) {
 	if key, isKey := s.Locate(ctx, name).Key(); isKey {
 		return key, s.CheckNotMachine(ctx, key)
@@ -27,9 +27,12 @@ func (s Source) Resolve(ctx context.Context, name Name) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	keys := snap.matches(name)
+	keys := matches(snap.Services, name)
 	if len(keys) == 0 {
 		keys = snap.endedMatches(name)
+	}
+	if len(keys) == 0 {
+		keys = matches(snap.mixed, name)
 	}
 	switch len(keys) {
 	case 0:
@@ -87,8 +90,8 @@ func (s Source) CheckNotMachine(ctx context.Context, key string) error {
 }
 
 // matches returns the sorted keys of the hosts with a name that are registered, drained or known to a load balancer.
-func (s *Snapshot) matches(name Name) (keys []string) {
-	for _, one := range s.Services {
+func matches(among []*Service, name Name) (keys []string) {
+	for _, one := range among {
 		for _, h := range one.Hosts {
 			key, entry := one.Key(h.Name), one.Entries[h.Name].Value // Its address may be newer than that of the load balancers.
 			if h.State != hoststate.WordMissing && (name.Matches(key, h.Machine, addressOf(h.Addr)) || name.matchesValue(key, entry)) {
@@ -135,7 +138,7 @@ func (s Source) Namesakes(ctx context.Context, name Name, key string) (blindSpot
 	if err != nil {
 		return "", err
 	}
-	if others := slices.DeleteFunc(snap.matches(name), func(k string) bool { return k == key }); len(others) > 0 {
+	if others := slices.DeleteFunc(matches(snap.Services, name), func(k string) bool { return k == key }); len(others) > 0 {
 		return "", name.Ambiguous(append(others, key))
 	}
 	return snap.blindSpot(!name.IsAddress() && string(name) != path.Base(key)), nil

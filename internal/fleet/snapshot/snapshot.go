@@ -45,6 +45,8 @@ type Snapshot struct {
 	Hidden string
 
 	ended []client.HostChange // the hosts that have expired or were removed, as far as the node remembers
+	kinds map[string]dirKind  // by prefix; only in a snapshot of all services
+	mixed []*Service          // the directories of [mixedDir], which are found only by name
 }
 
 // A Service is one with its hosts, which are sorted by name.
@@ -105,8 +107,11 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 		snap.HasSecrets = snap.HasSecrets || s.Store.hides(prefix)
 		return isDenied || s.Store.hides(prefix)
 	})
-	prefixes := servicePrefixes(followed, root.files)
-	return snap, r, s.assemble(ctx, snap, prefixes, r.of(prefixes...), root.files, r)
+	snap.kinds = classify(followed, r.offPrefixes(), root.files)
+	prefixes := slices.Sorted(maps.Keys(snap.kinds))
+	err = s.assemble(ctx, snap, prefixes, r.of(prefixes...), root.files, r)
+	snap.setMixedAside()
+	return snap, r, err
 }
 
 // readEntries returns all files that may be hosts.
@@ -114,10 +119,7 @@ func (s Source) readEntries(ctx context.Context, r *reported) (all listing, err 
 	if !s.OnlyFollowed {
 		return s.tree(ctx, "/")
 	}
-	prefixes := r.prefixes()
-	for _, b := range r.off(nil) {
-		prefixes = append(prefixes, b.Prefixes...)
-	}
+	prefixes := slices.Concat(r.prefixes(), r.offPrefixes())
 	slices.Sort(prefixes)
 	for _, prefix := range slices.Compact(prefixes) {
 		l, err := s.tree(ctx, prefix)
@@ -127,26 +129,6 @@ func (s Source) readEntries(ctx context.Context, r *reported) (all listing, err 
 		all.files = append(all.files, l.files...)
 	}
 	return all, nil
-}
-
-// servicePrefixes returns those of all services, sorted: the directories that load balancers follow, and outside of those the topmost ones
-// in which some value is an IP address. A DNS name cannot be told from a setting.
-func servicePrefixes(followed []string, files []File) []string {
-	isFollowed := map[string]bool{} // of each directory that is found
-	for _, prefix := range followed {
-		isFollowed[prefix] = true
-	}
-	isFound := func(dir string) bool { _, is := isFollowed[dir]; return is }
-	for _, f := range files {
-		if dir := path.Dir(f.Key); dir != "/" && !isFound(dir) {
-			if server, err := hoststate.Parse(f.Value); err == nil && server.Host == "" {
-				isFollowed[dir] = false
-			}
-		}
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(isFollowed)), func(dir string) bool {
-		return !isFollowed[dir] && slices.ContainsFunc(Above(dir), isFound)
-	})
 }
 
 // ReadServices returns the services of some load balancers, without traffic and history.
