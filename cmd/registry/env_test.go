@@ -52,17 +52,22 @@ func subcommands() []string {
 	return names
 }
 
-// eachFlag visits the flags of a subcommand, in a fresh tree of commands.
+// eachFlag visits the flags of a subcommand, each in a fresh tree of commands: a flag that is set may override another's variable.
 func eachFlag(name string, visit func(*cobra.Command, *pflag.Flag)) {
+	freshCommand(name).Flags().VisitAll(func(f *pflag.Flag) {
+		cmd := freshCommand(name)
+		visit(cmd, cmd.Flag(f.Name))
+		if cmd.Flags().NFlag() > 1 {
+			panic("another flag was set with --" + f.Name)
+		}
+	})
+}
+
+func freshCommand(name string) *cobra.Command {
 	cmd, _, err := newRootCommand(&cli{}).Find([]string{name})
 	if err != nil || !strings.HasPrefix(cmd.Use, name) {
 		panic("no subcommand " + name)
 	}
 	cmd.InheritedFlags() // Adds the root's flags to the command's own, as parsing does.
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed {
-			panic("--" + f.Name + " was set with another flag")
-		}
-		visit(cmd, f)
-	})
+	return cmd
 }

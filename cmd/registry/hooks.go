@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/text"
+	"rollcall/internal/cli/settings"
 	"rollcall/internal/ops/machines"
 	"rollcall/internal/register/cloud"
 	"rollcall/internal/register/hooks"
@@ -58,6 +59,7 @@ Replicas can run in parallel. See docs/cloud-hooks.md and docs/kubernetes-pods.m
 		Example: "  registry hooks --group web-asg --service web --port 8080",
 		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.dropUnusedVariables(app.origins)
 			if err := f.validate(); err != nil {
 				return &usageError{cmd: cmd, err: err}
 			}
@@ -81,6 +83,19 @@ Replicas can run in parallel. See docs/cloud-hooks.md and docs/kubernetes-pods.m
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 	f.timeout = attemptTimeout
 	return cmd
+}
+
+// dropUnusedVariables lets --queue run beside the variables of a group that it does not have.
+func (f *hooksFlags) dropUnusedVariables(origins settings.Origins) {
+	if origins["queue"].Source != settings.Flag || f.group != "" || f.command != "" {
+		return
+	}
+	if origins["service"].Source == settings.Environment {
+		f.service = ""
+	}
+	if origins["port"].Source == settings.Environment {
+		f.port = 0
+	}
 }
 
 func (f *hooksFlags) validate() error {

@@ -121,6 +121,7 @@ The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
 	root.Flags().Bool("version", false, "print the version")
 	addCommands(root, app)
 	applyConventions(root)
+	declareOverrides(root)
 	for _, c := range root.Commands() {
 		if c.ValidArgsFunction == nil {
 			c.ValidArgsFunction = cobra.NoFileCompletions // Shells would offer files where no argument is wanted.

@@ -32,13 +32,39 @@ func CommandLineOnly(flags *pflag.FlagSet) {
 
 func hasVariable(f *pflag.Flag) bool { return f.Annotations[commandLineOnly] == nil }
 
-// FromEnvironment sets the flags that the command line leaves out. An empty variable counts as none. Variables that name
-// no flag are left alone: Kubernetes sets a dozen of its own, like ROLLCALL_PORT, for a service called rollcall.
+const overriddenBy = "overridden-by"
+
+// Override keeps the environment from setting some flags if the command line has an order that contradicts them. The order is
+// "NAME=VALUE", or "NAME" for any value but the default. Flags that do not exist are left out.
+func Override(flags *pflag.FlagSet, order string, contrary ...string) {
+	for _, name := range contrary {
+		if f := flags.Lookup(name); f != nil {
+			_ = flags.SetAnnotation(name, overriddenBy, append(f.Annotations[overriddenBy], order)) // The flag exists.
+		}
+	}
+}
+
+// ordersOf returns the flags that are set, in both forms of [Override].
+func ordersOf(flags *pflag.FlagSet) map[string]bool {
+	orders := map[string]bool{}
+	flags.Visit(func(f *pflag.Flag) {
+		orders[f.Name+"="+f.Value.String()] = true
+		orders[f.Name] = f.Value.String() != f.DefValue
+	})
+	return orders
+}
+
+// FromEnvironment sets the flags that the command line neither has nor overrides. An empty variable counts as none.
+// Variables that name no flag are left alone: Kubernetes sets a dozen of its own, like ROLLCALL_PORT, for a service called rollcall.
 func FromEnvironment(cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	var err error
+	orders := ordersOf(cmd.Flags())
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		value, ok := lookup(EnvName(f.Name))
 		if err != nil || f.Changed || !ok || value == "" || f.Name == "help" || !hasVariable(f) {
+			return
+		}
+		if slices.ContainsFunc(f.Annotations[overriddenBy], func(order string) bool { return orders[order] }) {
 			return
 		}
 		if e := cmd.Flags().Set(f.Name, value); e != nil {
