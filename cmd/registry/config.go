@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/cli/settings"
 )
 
@@ -23,7 +24,7 @@ that exists. The output is a valid configuration file. Secrets are not shown.`,
 					app.log.Warn("the service would fail to start", "unit", app.target.Unit(), "error", err)
 				}
 			}
-			return settings.Print(app.stdout, cmd.Flags(), app.origins)
+			return settings.Print(text.Redactor{Stream: app.stdout}, cmd.Flags(), app.origins)
 		},
 	}
 	settings.AddFile(cmd)

@@ -52,6 +52,7 @@ type cli struct {
 func run(ctx context.Context, env environment) int {
 	// Keys, values and messages of others are printed by all commands and in errors. A terminal gets none of their commands.
 	env.stdout, env.stderr = readable(env.stdout), readable(env.stderr)
+	env.stderr = text.Redactor{Stream: env.stderr} // Errors and logs quote their input, which may be a token in the wrong place.
 	app := &cli{environment: env, log: slog.New(slog.DiscardHandler), build: readBuild()}
 	root := newRootCommand(app) //nolint:contextcheck // The subcommands get ctx from ExecuteContext.
 	root.SetArgs(env.args)
@@ -163,7 +164,10 @@ func addGroup(root *cobra.Command, group string, commands ...*cobra.Command) {
 // prepare completes the flags from the environment and the file, and makes the logger. It runs before each subcommand; one with a
 // PersistentPreRunE of its own has to call it.
 func (app *cli) prepare(cmd *cobra.Command) error {
-	var err error
+	err := app.checkNoToken(cmd)
+	if err != nil {
+		return &usageError{cmd: cmd, err: err}
+	}
 	if app.origins, err = settings.Complete(cmd, app.serviceLookup(cmd)); err != nil {
 		if _, ok := errors.AsType[*settings.VariableError](err); ok {
 			return &usageError{cmd: cmd, err: err}
@@ -242,6 +246,9 @@ func readable(stream io.Writer) io.Writer {
 
 // isTerminal reports whether a stream is a terminal.
 func isTerminal(stream any) bool {
+	if redactor, is := stream.(text.Redactor); is {
+		return isTerminal(redactor.Stream)
+	}
 	if _, is := stream.(text.Terminal); is {
 		return true
 	}

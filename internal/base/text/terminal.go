@@ -30,10 +30,14 @@ func (t Terminal) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Raw returns the stream below a Terminal, for text with colors that is printable otherwise. It returns any other stream as it is.
+// Raw returns the stream below a Terminal or a [Redactor], for text with colors that is printable otherwise, and for other programs.
+// It returns any other stream as it is.
 func Raw(w io.Writer) io.Writer {
-	if t, is := w.(Terminal); is {
-		return t.stream
+	switch wrapper := w.(type) {
+	case Terminal:
+		return wrapper.stream
+	case Redactor:
+		return Raw(wrapper.Stream)
 	}
 	return w
 }

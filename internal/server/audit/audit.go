@@ -136,7 +136,7 @@ func (l *Log) write(next line) {
 			l.log.Error("failed to rotate the audit log; continuing with the current file", "error", err)
 		}
 	}
-	n, err := l.file.Write(append(text.PlainJSON(line), '\n'))
+	n, err := text.Redactor{Stream: l.file}.Write(append(text.PlainJSON(line), '\n'))
 	l.size += int64(n)
 	if err != nil {
 		l.lost.Add(1)

@@ -132,3 +132,15 @@ func TestStalledPipe(t *testing.T) {
 		t.Errorf("%d lines lost; log:\n%s", l.Lost(), &log)
 	}
 }
+
+func TestTokensAreRedacted(t *testing.T) {
+	l := open(t)
+	token := "rc-admin-abcdefgh-" + strings.Repeat("s", 26)
+	l.Add(httpapi.Change{Action: "set", Key: "/" + token, Value: token})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	l.Run(ended)
+	if got := read(t, l.path); strings.Count(got, `rc-admin-abcdefgh-REDACTED"`) != 2 {
+		t.Error(got)
+	}
+}
