@@ -88,7 +88,7 @@ func (s *Snapshot) setMixedAside() {
 	s.Services = services
 }
 
-// wasHost reports whether a past value of a key was a host. Any word may be a DNS name, so it counts only in a [serviceDir].
+// wasHost reports whether a past value of a key was a host. A DNS name may be a setting, so it counts only in a [serviceDir].
 func (s *Snapshot) wasHost(all services, key, value string) bool {
 	isInService := IsAtOrBelow(key, dirs.Services)
 	all.above(key, func(one *Service, _ string) { isInService = isInService || s.kinds[one.Prefix] == serviceDir })
