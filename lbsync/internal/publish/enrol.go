@@ -69,6 +69,11 @@ func (r *Reporter) writeMember(ctx context.Context, m *reports.Member) error {
 		return err
 	}
 	r.stored[m.Config] = text
+	if previous, isRenamed := r.renamed[m.Config]; isRenamed {
+		delete(r.renamed, m.Config)
+		_ = r.Identities[m.Config].SaveLabel(m.Label()) // Otherwise the next start makes another member.
+		_ = r.end(ctx, previous)                        // Access rules may refuse the previous name. Then somebody has to forget it.
+	}
 	return nil
 }
 
@@ -171,7 +176,8 @@ func (r *Reporter) enrolOne(ctx context.Context, config string, enrolled map[str
 // MemberID returns the id of the balancer with a file; empty until it has one. It may be called from any goroutine.
 func (r *Reporter) MemberID(config string) string { return r.ids.get(config) }
 
-// resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name ends.
+// resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name stays
+// until the new one is written: access rules may refuse the new name, and the balancer serves all the same.
 func (r *Reporter) resume(ctx context.Context, config string, enrolled map[string]reports.Member) *reports.Member {
 	label := r.Identities[config].Label()
 	previous, there := enrolled[label]
@@ -182,14 +188,15 @@ func (r *Reporter) resume(ctx context.Context, config string, enrolled map[strin
 		return r.newMember(config, id)
 	}
 	if there && previous.InstanceID == r.InstanceID {
-		_ = r.end(ctx, previous) // Access rules may refuse the previous name. Then somebody has to forget it.
+		r.renamed[config] = previous
+		return r.memberWith(config, reports.NewID())
 	}
 	return r.newMember(config, reports.NewID())
 }
 
 // newMember saves the label of a member. If that fails, the id follows from the file: each restart would leave a silent member behind.
 func (r *Reporter) newMember(config, id string) *reports.Member {
-	m := &reports.Member{ID: id, Name: r.Name, Config: config, InstanceID: r.InstanceID, Started: time.Now().UTC(), Settings: true}
+	m := r.memberWith(config, id)
 	if identity := r.Identities[config]; identity.Label() != m.Label() {
 		if err := identity.SaveLabel(m.Label()); err != nil && r.members[config] == nil {
 			r.Log.Warn("failed to save the load balancer's id; set state_dir", "config", config, "error", err)
@@ -197,6 +204,10 @@ func (r *Reporter) newMember(config, id string) *reports.Member {
 		}
 	}
 	return m
+}
+
+func (r *Reporter) memberWith(config, id string) *reports.Member {
+	return &reports.Member{ID: id, Name: r.Name, Config: config, InstanceID: r.InstanceID, Started: time.Now().UTC(), Settings: true}
 }
 
 // end tells the registry that nobody has to wait for a member any more.

@@ -234,3 +234,46 @@ func TestMembership(t *testing.T) {
 		})
 	}
 }
+
+// The access rules of a joined load balancer refuse any other name. It serves all the same, so waits must keep expecting it.
+func TestRefusedNameKeepsMember(t *testing.T) {
+	t.Parallel()
+	for _, isReload := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := store{t, map[string]string{}}
+			l := &label{}
+			current := s.start("lb", "", l)
+			member := l.text
+			rename := func(name string) {
+				next := s.create(name, "", l)
+				put := next.Put
+				next.Put = func(ctx context.Context, key, value string, ttl time.Duration) error {
+					if strings.HasPrefix(path.Base(key), "refused.") {
+						return fs.ErrPermission
+					}
+					return put(ctx, key, value, ttl)
+				}
+				if isReload {
+					next.Succeed(current)
+					current.LeaveAll(t.Context())
+				}
+				renew(next)
+				current = next
+			}
+			isMember := func(label string) bool {
+				m, err := reports.ParseMember(s.values[reports.MemberDir("/r")+"/"+label])
+				return err == nil && !m.Ended
+			}
+			for _, name := range []string{"refused", "refused", "lb"} {
+				rename(name)
+				if !isMember(member) || l.text != member {
+					t.Fatalf("reload=%v: as %s it has the label %s, and the registry has %v", isReload, name, l.text, s.values)
+				}
+			}
+			rename("allowed")
+			if isMember(member) || !isMember(l.text) {
+				t.Errorf("reload=%v: after an accepted name, the registry has %v", isReload, s.values)
+			}
+		})
+	}
+}

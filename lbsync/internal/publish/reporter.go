@@ -53,6 +53,7 @@ type Reporter struct {
 
 	members      map[string]*reports.Member // by file
 	stored       map[string]string          // the texts that the registry is known to have of them, by file
+	renamed      map[string]reports.Member  // the members under a previous name, by file, until the new ones are written
 	ids          memberIDs
 	previous     *Reporter              // until the balancers that only it had have left
 	latest       map[string]*sentReport // by key
@@ -68,9 +69,17 @@ type Reporter struct {
 func (r *Reporter) Succeed(previous *Reporter) {
 	r.init()
 	for config, m := range previous.members {
-		if r.Identities[config] != nil && r.Name == previous.Name && r.Root == previous.Root {
+		if r.Identities[config] == nil || r.Root != previous.Root {
+			continue
+		}
+		delete(previous.members, config)
+		if old, isRenamed := previous.renamed[config]; isRenamed && r.Name == previous.Name {
+			r.renamed[config] = old
+		}
+		if r.Name == previous.Name {
 			r.members[config] = m
-			delete(previous.members, config)
+		} else { // It continues as after a restart, and its reports expire.
+			maps.DeleteFunc(previous.latest, func(_ string, sent *sentReport) bool { return sent.report.Config == config })
 		}
 	}
 	for key, sent := range previous.latest {
@@ -88,6 +97,7 @@ func (r *Reporter) init() {
 		r.latest = map[string]*sentReport{}
 		r.keys = map[[5]string]string{}
 		r.stored = map[string]string{}
+		r.renamed = map[string]reports.Member{}
 	}
 }
 
