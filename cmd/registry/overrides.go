@@ -16,7 +16,6 @@ var overrides = []struct {
 	contrary string
 	isMutual bool
 }{
-	{"", "cert", "token-file identity", false}, // A node ignores the certificate of a request that has a token.
 	{"", "json json=false", "output", false},
 	{"", "output=text output=json", "json", false},
 	{"applied", "gone", "healthy", true},

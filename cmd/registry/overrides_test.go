@@ -52,13 +52,9 @@ func TestFlagOverridesAContraryVariable(t *testing.T) {
 		"ROLLCALL_PORT=80 join --docker=false":                    true,
 		"ROLLCALL_DOCKER=true join --port 80":                     false,
 		"ROLLCALL_SERVICE=web join --docker":                      true,
-		"ROLLCALL_TOKEN_FILE=a status --cert b":                   false,
-		"ROLLCALL_TOKEN_FILE=a status --cert-file b":              false,
-		"ROLLCALL_TOKEN_FILE=a lbsync --cert b":                   false,
-		"ROLLCALL_TOKEN_FILE=a hooks --cert b":                    false,
+		"ROLLCALL_TOKEN_FILE=a hooks --cert b":                    true, // A proxy may need the certificate, and the node the token.
 		"ROLLCALL_KEY=a status --cert b":                          true,
 		"ROLLCALL_CERT=a status --token-file b":                   true, // A node prefers the token, and TLS may need the certificate.
-		"ROLLCALL_IDENTITY=file:a register --cert b":              false,
 		"ROLLCALL_IDENTITY=file:a register --token-file b":        false,
 		"ROLLCALL_TOKEN_FILE=a register --identity file:b":        false,
 		"ROLLCALL_ONCE=true lbsync --dry-run":                     false,
