@@ -536,3 +536,39 @@ func ExampleLimit() {
 	// removals
 	// watches
 }
+
+func TestFullStoreTakesEssentialKeys(t *testing.T) {
+	for _, limits := range []Limits{{Entries: 10}, {Bytes: 100}} {
+		s := New(Options{Limits: limits, Essential: []Key{"/_drain"}})
+		fill := func(dir Key, value string) (n int) {
+			for ; ; n++ {
+				if _, err := s.Put(dir.Child(fmt.Sprint(n)), PutOptions{Value: value}); err != nil {
+					return n
+				}
+			}
+		}
+		ordinary := fill("/_drained", "")
+		if essential := fill("/_drain", strings.Repeat("x", 1000)); ordinary > 10 || essential < 900 || essential > 1100 {
+			t.Errorf("%+v: %d ordinary and %d essential keys", limits, ordinary, essential)
+		}
+	}
+}
+
+func TestListingByPrefix(t *testing.T) {
+	s := New(Options{})
+	for _, key := range []Key{"/d/_ab", "/d/a", "/d/ab", "/d/ab:c/e", "/d/b"} {
+		if _, err := s.Put(key, PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for prefix, want := range map[string][]Key{"ab": {"/d/ab", "/d/ab:c"}, "_": nil, "c": nil} {
+		found, err := s.Get("/d", GetOptions{Prefix: prefix})
+		var got []Key
+		for _, e := range found.Entries {
+			got = append(got, e.Key)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q: %v, %v", prefix, got, err)
+		}
+	}
+}

@@ -57,10 +57,10 @@ type Summary struct {
 
 // Summarize returns the hosts of the service at a time, sorted by name.
 func (s *Service) Summarize(now time.Time) []Summary {
-	addrs := map[string][]netip.AddrPort{} // as load balancers have them
+	addrs := map[string][]netip.AddrPort{} // as load balancers have them, the latest last
 	for b := range s.Reporting {
 		for name, addr := range b.Addresses {
-			addrs[name] = append(addrs[name], addr)
+			addrs[name] = append(b.AppendAddresses(addrs[name], name), addr)
 		}
 	}
 	names := slices.Concat(slices.Collect(maps.Keys(s.Entries)), s.Drained, slices.Collect(maps.Keys(addrs)), slices.Collect(maps.Keys(s.Missing)))

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/security/enroll"
 	"rollcall/internal/test/testenv"
 	"rollcall/registry/client"
 )
@@ -107,4 +109,43 @@ func TestWarmPoolKeepsSetting(t *testing.T) {
 		m.wantEntry(t, "in the warm pool", "debug=1")
 		m.end()
 	})
+}
+
+// A joined host waits for another machine's entry. It takes the key at once if that entry was only left behind, as by itself at a previous
+// address. If it had heartbeats, this machine is a clone, and the original may be rebooting.
+func TestCloneWaitsForOriginal(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	for _, isAlive := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeSite(t)
+			original, clone := newSettings(), newSettings()
+			clone.Value = "10.0.0.9:8080"
+			clone.TLS = joinedFiles(t, server)
+			if _, err := f.Set(t.Context(), original.Key, original.Value, client.SetOptions{TTL: original.TTL}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			_, stopClone, cloneEnded := f.run(t, clone)
+			for round := 0; isAlive && round < 2; round++ {
+				_, stop, ended := f.run(t, original)
+				time.Sleep(time.Minute)
+				if got := addressIn(f.value(t)); got != original.Value {
+					t.Errorf("the entry has the address %s", got)
+				}
+				stop()
+				ended()
+				time.Sleep(enroll.RebootTime - time.Minute)
+				f.wantEntry(t, "while the original reboots", "")
+			}
+			if isAlive {
+				time.Sleep(time.Minute)
+			}
+			time.Sleep(original.TTL + 2*time.Second)
+			f.wantEntry(t, "after the other has gone", clone.Value)
+			stopClone()
+			cloneEnded()
+		})
+	}
 }

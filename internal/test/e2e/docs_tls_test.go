@@ -3,12 +3,19 @@
 package e2e
 
 import (
+	"crypto/rand"
+	"crypto/x509"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"rollcall/internal/model/pki"
+	"rollcall/internal/security/enroll"
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
 )
 
 // ownCertificateBlocks are the last blocks of by-hand.md. TestSecureOpenCluster runs the others.
@@ -34,6 +41,7 @@ func TestDocumentedTLS(t *testing.T) {
 	}
 
 	d = openDocument(t, "docs/tls.md")
+	d.sh("openssl x509 ") // TestRenewCA runs it.
 	port := d.take("yaml", "listen: 10.0.0.6:4002\nlisten_tls: ")
 	l := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
 	l.YAML = strings.Replace(l.YAML, "listen: 127.0.0.1:0\n", strings.NewReplacer(
@@ -46,4 +54,45 @@ func TestDocumentedTLS(t *testing.T) {
 	if got := term.run(status); !strings.Contains(got, "frontends  /frontends  2 ") {
 		t.Errorf("%s: %s", status.where, got)
 	}
+}
+
+// The status warns of a CA that expires, and the command of tls.md renews it, also after it has expired.
+func TestRenewCA(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{})
+	lb := s.addBalancer(t, withHAProxy)
+	h := s.addHost(t, "web", "")
+	node := s.Nodes[0]
+	const file = "etc/rollcall/ca.pem"
+	install := func(text []byte) {
+		must(t, node.Write(file, string(text)), lb.Write(file, string(text)), h.Write(file, string(text)))
+		for _, service := range []*testsite.Service{node.Service, lb.Lbsync, h.Agent} {
+			service.Kill()
+			must(t, service.Start())
+		}
+	}
+	ca, err := enroll.ReadCA(node.Path(file), node.Path("etc/rollcall/ca.key"))
+	must(t, err)
+	expiresIn := func(d time.Duration) []byte {
+		template := *ca.Cert
+		template.NotBefore = time.Now().AddDate(-20, 0, 0)
+		template.NotAfter = time.Now().Add(d)
+		der, err := x509.CreateCertificate(rand.Reader, &template, &template, ca.Key.Public(), ca.Key)
+		must(t, err)
+		return pki.EncodeCerts(&x509.Certificate{Raw: der})
+	}
+	job := inJob(t, s, "web")
+	install(expiresIn(170 * 24 * time.Hour))
+	s.awaitExit(t, 3, "tls.md#renew-the-ca", "status")
+
+	expired := expiresIn(-time.Hour)
+	own, err := enroll.ReadCert(node.Path("var/lib/rollcall/node/cert.pem"))
+	must(t, err, node.Write(file, string(expired)), node.Write("var/lib/rollcall/node/cert.pem", string(pki.EncodeCerts(own))+string(expired)))
+	dir := t.TempDir()
+	runScript(t, dir, strings.ReplaceAll(fenced(t, "tls.md", "sh")[0], "/etc/rollcall", node.Path("etc/rollcall")))
+	renewed, err := os.ReadFile(dir + "/ca.pem")
+	must(t, err)
+	install(renewed)
+	s.awaitExit(t, 0, "", "status")
+	runScript(t, dir, job+"registry applied "+h.Key+" --healthy")
 }

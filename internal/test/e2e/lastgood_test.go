@@ -100,3 +100,36 @@ func TestRebootWithATypo(t *testing.T) {
 		t.Errorf("a forgotten load balancer is back:\n%s", out)
 	}
 }
+
+// A host restarts with a typo in register.d: first with last good settings, then without, as after an upgrade.
+func TestAgentRestartsWithATypo(t *testing.T) {
+	runsLight(t)
+	s := startSite(t, testsite.Options{})
+	s.addBalancer(t, withHAProxy)
+	other := s.addHost(t, "web", "")
+	h := s.addHost(t, "web", "")
+	s.mustRun(t, "applied", h.Key, "--healthy")
+	const file = "etc/rollcall/register.d/web.yaml"
+	check := []string{"register", "--check-config", "--dir", h.Path("etc/rollcall/register.d")}
+	s.expectExit(t, 0, "valid", check...)
+	must(t, h.Edit(file, "key:", "chek_timeout: swordfish\nkey:"))
+	s.expectExit(t, 1, "chek_timeout", check...)
+	h.Agent.Reload()
+	s.awaitExit(t, 3, "register.d/web.yaml:", "status")
+
+	endService(t, h.Agent, syscall.SIGTERM)
+	must(t, h.Agent.Start())
+	s.awaitPages(t, h, other)
+	s.awaitExit(t, 3, "register.d/web.yaml:", "status")
+
+	endService(t, h.Agent, syscall.SIGTERM)
+	s.awaitExit(t, 0, "", "status")
+	copies, err := filepath.Glob(h.Path("var/lib/rollcall/host/last-good.*"))
+	must(t, err, os.Remove(copies[0]), h.Agent.Start())
+	<-h.Agent.Ended()
+	if code, out := s.ask(t.Context(), "status"); code != 3 || !strings.Contains(out, "web.yaml:") || strings.Contains(out, "swordfish") {
+		t.Errorf("an agent that cannot start: exit code %d\n%s", code, out)
+	}
+	must(t, h.Edit(file, "chek_timeout: swordfish\n", ""), h.Agent.Start())
+	s.awaitExit(t, 0, "", "status")
+}

@@ -56,3 +56,30 @@ unit script After=app.service 'Type=oneshot\nExecStart=/usr/bin/` + join + `'`},
 		}
 	}
 }
+
+// A host keeps its name while it reboots, and frees it when it is switched off. Its reload fails for an invalid file, which keeps no other
+// service from joining.
+func TestHostUnit(t *testing.T) {
+	runsMachines(t)
+	q := &quickstart{document: &document{t: t}, machines: newMachines(t, 3)}
+	q.installPackage()
+	printed := q.do("vm1", "registry init")
+	join := regexp.MustCompile(`registry join .*rc-host-\S+`).FindString(printed) + " --name a --service web --port 8080 --check /"
+	const startApp = bootUnits + `unit app After=network.target "$app"; systemctl start app` + "\n"
+	q.do("vm2", startApp+join)
+	q.do("vm3", startApp)
+
+	q.do("vm2", "echo 'chek: 1' >/etc/rollcall/register.d/other.yaml; if systemctl reload rollcall-host; then false; fi")
+	q.eventually("vm1", "registry status || true", "/etc/rollcall/register.d/other.yaml:1 is invalid")
+	q.wantPrinted(q.do("vm2", join), "has an invalid file")
+	q.do("vm2", "rm /etc/rollcall/register.d/other.yaml; systemctl reload rollcall-host")
+
+	host := q.machines["vm2"]
+	host.loses(docBlock{where: "vm2", text: "exec systemctl reboot"})
+	q.wantPrinted(q.do("vm3", join+" --wait 0 2>&1 || true"), "is rebooting")
+	host.press()
+	host.waitBooted()
+	q.eventually("vm1", "registry hosts web", "10.0.0.2:8080")
+	host.loses(docBlock{where: "vm2", text: "exec systemctl poweroff"})
+	q.do("vm3", join+" --wait 0")
+}
