@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -542,7 +543,7 @@ func TestFullStoreTakesEssentialKeys(t *testing.T) {
 		s := New(Options{Limits: limits, Essential: []Key{"/_drain"}})
 		fill := func(dir Key, value string) (n int) {
 			for ; ; n++ {
-				if _, err := s.Put(dir.Child(fmt.Sprint(n)), PutOptions{Value: value}); err != nil {
+				if _, err := s.Put(dir.Child(strconv.Itoa(n)), PutOptions{Value: value}); err != nil {
 					return n
 				}
 			}

@@ -49,11 +49,11 @@ func TestExpiredSettingIsNoHost(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/config/db/host", "10.0.0.5:5432")
-	if _, err := f.Client.Set(t.Context(), "/config/db/leader", "db1.example.com", client.SetOptions{TTL: time.Second}); err != nil {
+	if _, err := f.Set(t.Context(), "/config/db/leader", "db1.example.com", client.SetOptions{TTL: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	lbtest.Eventually(t, patience, "the setting expires", func() bool {
-		_, err := f.Client.Get(t.Context(), "/config/db/leader", client.GetOptions{})
+		_, err := f.Get(t.Context(), "/config/db/leader", client.GetOptions{})
 		return client.IsNotFound(err)
 	})
 	if got := f.want("hosts", 0); strings.Contains(got, "leader") {

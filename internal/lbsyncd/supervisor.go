@@ -111,7 +111,7 @@ func New(ctx context.Context, o Options) (*Supervisor, error) {
 	s.listening = make(chan struct{})
 	s.renewer = enroll.NewRenewer(o.Log, nil)
 	s.renewer.Version = o.Version
-	s.renewer.Returns = systemd.Returns
+	s.renewer.WillReturn = systemd.WillReturn
 	s.directories = directories{log: o.Log, appeared: make(chan struct{}, 1), ignored: ignored{log: o.Log}, patience: presumedAge}
 	s.directories.reviews.gap = reviewGap
 	s.settings = settings{path: o.Path, options: o.Config, adopt: o.Adopt}

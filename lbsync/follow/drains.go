@@ -21,7 +21,7 @@ import (
 type drains struct {
 	mirror *mirror
 	log    *slog.Logger
-	now    func() time.Time // the registry's time, in which marks end
+	clock  func() time.Time // the registry's
 
 	mu        sync.Mutex // guards what follows
 	services  map[*Service]bool
@@ -52,9 +52,9 @@ func (q questions) with(prefix, id string, isOpen bool) questions {
 
 // newDrains returns drains that save their ledger in a file, unless its path is empty.
 func newDrains(o Options, ledgerFile string) *drains {
-	d := &drains{log: o.Logger, now: time.Now, services: map[*Service]bool{}}
+	d := &drains{log: o.Logger, clock: time.Now, services: map[*Service]bool{}}
 	if source, hasClock := o.Source.(*registrySource); hasClock {
-		d.now = source.client.Now
+		d.clock = source.client.Now
 	}
 	d.mirror = o.newMirror(dirs.Drains, d)
 	d.mirror.ledger = o.newLedger(dirs.Drains, ledgerFile, drainRules)
@@ -182,7 +182,11 @@ func (d *drains) current() *drainSet {
 	return d.set
 }
 
-// localTime returns the moment at which the registry's clock shows a time. The zero time stays.
+// now returns the time by which marks end. That is the earlier one of this machine's and the registry's, because either may be ahead. If
+// one is behind, a mark ends with its key.
+func (d *drains) now() time.Time { return earlier(time.Now().Round(0), d.clock().Round(0)) }
+
+// localTime returns the moment at which [drains.now] reaches a time. The zero time stays.
 func (d *drains) localTime(t time.Time) time.Time {
 	if t.IsZero() {
 		return t

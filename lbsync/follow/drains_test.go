@@ -2,6 +2,7 @@ package follow
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/model/drain"
@@ -56,5 +57,24 @@ func TestMarksWakeOnlyTheirServices(t *testing.T) {
 			default:
 			}
 		}
+	}
+}
+
+// One clock that is ahead ends no drain, be it the node's or this machine's.
+func TestMarkOutlastsOneWrongClock(t *testing.T) {
+	t.Parallel()
+	for _, nodeAhead := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &drains{clock: func() time.Time { return time.Now().Add(nodeAhead) }}
+			rightTime := time.Now().Add(min(nodeAhead, 0))
+			d.edit(markEdits{"a": {Until: rightTime.Add(time.Hour)}}, nil)
+			if left := time.Until(d.localTime(d.current().next)); left != time.Hour {
+				t.Errorf("the node is %v ahead: the mark ends in %v", nodeAhead, left)
+			}
+			time.Sleep(time.Hour)
+			if _, isDrained := d.current().get("a"); isDrained {
+				t.Errorf("the node is %v ahead: the mark has not ended", nodeAhead)
+			}
+		})
 	}
 }

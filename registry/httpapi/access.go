@@ -216,7 +216,7 @@ func addressOf(r *http.Request) netip.Addr {
 // refuseCaller answers a caller that may not do what it asks for.
 func (a *api) refuseCaller(w http.ResponseWriter, r *http.Request, err error) {
 	a.opts.Access.Refused(r, err)
-	if limit, isLimit := errors.AsType[*registry.Error](err); isLimit && limit.Code == registry.CodeLimit {
+	if limit := limitIn(err); limit != nil {
 		limit.Index = a.store.Index()
 		a.writeError(w, limit)
 		return
@@ -231,6 +231,14 @@ func (a *api) refuseCaller(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	Unauthorized(w, err, a.store.Index())
+}
+
+// limitIn returns the refusal of a caller if it is for a limit, and otherwise nil.
+func limitIn(err error) *registry.Error {
+	if limit, isV2 := errors.AsType[*registry.Error](err); isV2 && limit.Code == registry.CodeLimit {
+		return limit
+	}
+	return nil
 }
 
 // LoginPage is an optional interface of [Options.Page]. Without it, browsers get the same JSON error as other clients.

@@ -28,7 +28,8 @@ func (a *api) heartbeats(w http.ResponseWriter, r *http.Request) {
 	if caller := CallerOf(r); caller != nil {
 		from := addressOf(r)
 		for _, h := range all {
-			if err := caller.MayWrite(Write{Key: h.Key, Value: h.Value, TTL: ttl, From: from}); err != nil {
+			err := caller.MayWrite(Write{Key: h.Key, Value: h.Value, TTL: ttl, From: from})
+			if err != nil && limitIn(err) == nil { // A renewal adds nothing. A limit is for the PUT that follows.
 				a.refuseCaller(w, r, err)
 				return
 			}

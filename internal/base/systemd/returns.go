@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 )
 
-// Returns reports whether this service is stopping for a restart or a reboot. Its sandbox hides systemd's jobs, so the unit's ExecStop
+// WillReturn reports whether this service is stopping for a restart or a reboot. Its sandbox hides systemd's jobs, so the unit's ExecStop
 // leaves a mark.
-func Returns() bool {
+func WillReturn() bool {
 	dir := os.Getenv("RUNTIME_DIRECTORY")
 	_, err := os.Stat(filepath.Join(dir, "returns"))
 	return dir != "" && err == nil

@@ -95,9 +95,8 @@ func (s *Service) summarize(name string, addrs []netip.AddrPort, now time.Time) 
 	return h
 }
 
-// presentAddress returns the address of an entry, which may be empty. Load balancers supply what it lacks: the port, or the IP address for
-// a
-// DNS name. They may also still have a previous address of the host.
+// presentAddress returns the address of an entry, which may be empty. Load balancers supply what it lacks: the port, or the IP address
+// for a DNS name. They may also still have a previous address of the host.
 func presentAddress(ofEntry string, atBalancers []netip.AddrPort) string {
 	if _, err := netip.ParseAddrPort(ofEntry); err == nil {
 		return ofEntry

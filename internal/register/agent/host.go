@@ -99,7 +99,7 @@ func (h *Host) Run(ctx, patience context.Context) error {
 	h.renewer = enroll.NewRenewer(h.Log, h.Faults)
 	h.renewer.Version = h.Version
 	h.renewer.Agent = h.Dir
-	h.renewer.Returns = systemd.Returns
+	h.renewer.WillReturn = systemd.WillReturn
 	h.renewer.Announce(pki.Host, h.MetricsAddr)
 	defer h.renewer.Start(patience)()
 	notices := h.followMachine(ctx)

@@ -30,8 +30,9 @@ var (
 	deployerBudget = quota.Budget{Bytes: 32 << 20, Keys: 200_000}
 	// fleetBudget is for a credential that may write for thousands of hosts.
 	fleetBudget = quota.Budget{Bytes: 128 << 20, Keys: 200_000}
-	// groupBudget is for all machines with the same role and services. Whoever has a join token can make any number of them.
-	groupBudget = quota.Budget{Bytes: 512 << 20, Keys: 500_000}
+	// Whoever has a join token can make any number of machines. These are for all with the same role and services.
+	serviceBudget   = quota.Budget{Bytes: 128 << 20, Keys: 500_000}
+	balancersBudget = quota.Budget{Bytes: 512 << 20, Keys: 500_000}
 )
 
 // accounts returns those that pay for the writes of an identity, its own first.
@@ -41,18 +42,21 @@ func (id *identity) accounts() []quota.Account {
 		return []quota.Account{own}
 	}
 	role := id.enrolled.Role
-	switch {
-	case role == pki.Deployer:
-		own.Budget = deployerBudget
-	case role == pki.Host || role == pki.Forget:
-		own.Budget = hostBudget
-	}
 	if !role.IsMachine() {
+		own.Budget = deployerBudget
 		return []quota.Account{own}
 	}
-	group := quota.Account{Name: "the role " + string(role), Budget: groupBudget, IsGroup: true}
-	if len(id.enrolled.Services) > 0 {
+	own.Name += " with the ID " + id.enrolled.ID // The next machine with its name has an account of its own.
+	group := quota.Account{Name: "the role " + string(role), Budget: serviceBudget}
+	if role.HasServices() {
 		group.Name += " of " + strings.Join(id.enrolled.Services, ", ")
+	}
+	if role == pki.Host || role == pki.Forget {
+		own.Budget = hostBudget
+	}
+	if role == pki.Balancer {
+		group.Budget = balancersBudget
+		group.NeverShrinks = true
 	}
 	return []quota.Account{own, group}
 }
@@ -63,7 +67,7 @@ func (c *caller) checkBounds(w httpapi.Write) error {
 	if isRemoval {
 		return nil
 	}
-	if (w.TTL == 0 || w.TTL > maxLife) && c.isPassing(w.Key) {
+	if (w.TTL == 0 || w.TTL > maxLife) && c.needsTTL(w.Key) {
 		return c.beyondBounds("%s needs a TTL of at most %d seconds", w.Key, int(maxLife.Seconds()))
 	}
 	if w.KeepsValue {
@@ -85,8 +89,8 @@ func (c *caller) checkSize(key registry.Key, value string) error {
 	return nil
 }
 
-// isPassing reports whether a key is a question, an answer, a report or a pod's entry. Its writer renews it for as long as it matters.
-func (c *caller) isPassing(key registry.Key) bool {
+// needsTTL reports whether a key is a question, an answer, a report or a pod's entry. Its writer renews it for as long as it matters.
+func (c *caller) needsTTL(key registry.Key) bool {
 	switch {
 	case key.IsBelow(dirs.Services):
 		return c.enrolled != nil && c.enrolled.Role == pki.Sync

@@ -9,6 +9,7 @@ import (
 
 	"rollcall/internal/model/pki"
 	"rollcall/internal/model/route"
+	"rollcall/internal/security/quota"
 	"rollcall/registry"
 	"rollcall/registry/httpapi"
 )
@@ -66,5 +67,33 @@ func TestOneServiceCannotUseUpRoutes(t *testing.T) {
 	}
 	if hasRoomForRoute(store, "blog") || !hasRoomForRoute(store, "web") {
 		t.Error("only web should have room")
+	}
+}
+
+// A group sync renews all its members in one request, also those that it has yet to register.
+func TestFullAccountStillRenews(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "tokens: {sync: "+hashOf("t-sync")+"}\nrules: [{token: sync, role: host, keys: [/web/*]}]")
+	book := quota.NewBook(s.store, registry.Limits{Bytes: 1})
+	s.control.current.Load().file.quota = func() *quota.Book { return book }
+	large := strings.Repeat("x", 40_000)
+	for _, step := range []struct{ request, form, want string }{
+		{"PUT /v2/keys/web/a?noValueOnSuccess=true", "value=" + large, `"action":"set"`},
+		{"PUT /v2/keys/web/b", "value=" + large, "nearly full"},
+		{"PUT /v1/heartbeats", "/web/a=" + large + "&/web/b=" + large, `{"renewed":1,"others":["/web/b"]}`},
+	} {
+		if _, body := s.ask("t-sync", step.request, "ttl=60&"+step.form); !strings.Contains(body, step.want) {
+			t.Errorf("%s: %.300s", step.request, body)
+		}
+	}
+}
+
+func TestSuccessorHasItsOwnAccount(t *testing.T) {
+	t.Parallel()
+	nameOf := func(id string) string {
+		return enrolledIdentity(pki.Identity{ID: id, Role: pki.Host, Name: "a"}).accounts()[0].Name
+	}
+	if nameOf("first") == nameOf("second") {
+		t.Error("two machines with one name share an account")
 	}
 }

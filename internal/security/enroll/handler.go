@@ -94,7 +94,7 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 			return &Answer{}, nil
 		}
 		s.noteTarget(id, req, from)
-		return &Answer{}, s.checkOut(id, req.Returns, time.Now())
+		return &Answer{}, s.checkOut(id, req.WillReturn, time.Now())
 	}
 	source := from
 	if isClone {

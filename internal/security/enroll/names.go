@@ -29,7 +29,7 @@ func (s *Service) claimName(t inventory.Token, id pki.Identity, isKnown bool, fr
 		return m.ID == id.ID || s.ledger.checkRevoked(m.Identity) != nil
 	})
 	for _, m := range others {
-		if why := s.ledger.whyKeepsName(m, t, from); why != "" {
+		if why := s.ledger.whyKeepsName(m, t, from, len(id.Declared) > 0); why != "" {
 			const advice = `choose another --name, or run "registry machines revoke %[2]s" on a node`
 			return nil, refuse(CodeNameTaken, "another %s is named %s and %s; "+advice, id.Role, id.Name, why)
 		}
@@ -37,25 +37,32 @@ func (s *Service) claimName(t inventory.Token, id pki.Identity, isKnown bool, fr
 	return others, nil
 }
 
-// whyKeepsName says why a machine keeps its name from one that joins with a token from an address; empty if it does not.
-func (l ledger) whyKeepsName(m inventory.Machine, t inventory.Token, from netip.Addr) string {
+// whyKeepsName says why a machine keeps its name from one that joins with a token from an address; empty if it does not. At a shared URL
+// the address is only declared.
+func (l ledger) whyKeepsName(m inventory.Machine, t inventory.Token, from netip.Addr, isDeclared bool) string {
 	isCovered := !slices.ContainsFunc(m.Services, func(service string) bool { return !slices.Contains(t.Services, service) })
 	isSilent := !l.hasHeartbeats(m)
-	hadAddress := from.IsGlobalUnicast() && (slices.Contains(m.Sources, from) || m.Address == from.String())
-	hasLostAddress := isSilent && hadAddress
+	hasLostAddress := isSilent && hadAddress(m, from)
 	switch {
-	case hasLostAddress && slices.Contains(m.Interfaces, from): // It was its own, and not that of a NAT gateway.
+	case hasLostAddress && !isDeclared && len(m.Interfaces) > 0:
 		return ""
 	case l.isOnline(m.ID):
 		return fmt.Sprintf("was online in the last %v", onlineTTL)
-	case hasLostAddress:
+	case hasLostAddress && isCovered: // It has rebooted into a new installation.
 		return ""
 	case l.isRebooting(m.ID):
 		return "is rebooting"
-	case isCovered, isSilent && !m.Departed.IsZero():
+	case isCovered, isSilent && !m.Departed.IsZero(), hasLostAddress && !overlap(m.Services, t.Services):
 		return ""
 	}
 	return "is in services that the token is not for"
+}
+
+// hadAddress reports whether nodes have seen a machine at an address, unless its interfaces show that this is a NAT gateway's.
+func hadAddress(m inventory.Machine, ip netip.Addr) bool {
+	wasSeenAt := slices.Contains(m.Sources, ip) || m.Address == ip.String()
+	isGateway := len(m.Interfaces) > 0 && !slices.Contains(m.Interfaces, ip)
+	return ip.IsGlobalUnicast() && wasSeenAt && !isGateway
 }
 
 // hasHeartbeats reports whether a host or one of its containers has an entry with a TTL.
@@ -71,14 +78,14 @@ func (l ledger) isRebooting(id string) bool {
 }
 
 // checkOut notes that a machine has stopped in good order. That frees its name, unless it is going to return.
-func (s *Service) checkOut(id pki.Identity, returns bool, now time.Time) error {
+func (s *Service) checkOut(id pki.Identity, willReturn bool, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
 	m, isKnown := read[inventory.Machine](s.ledger, machineKey(id))
 	switch {
 	case !isKnown || id.Role == pki.Node: // Other programs use the certificate of a node.
-	case returns:
+	case willReturn:
 		err = s.ledger.put(rebootingDir.Child(id.ID), "", RebootTime)
 	case m.Departed.IsZero():
 		m.Departed = now
@@ -88,7 +95,7 @@ func (s *Service) checkOut(id pki.Identity, returns bool, now time.Time) error {
 }
 
 // takeName ends the record of a machine whose name goes to one that joins with a token. It locks that machine out only if they might
-// write the same entries, so that a token never harms a host of another service.
+// write the same entries. A host of other services that returns after all keeps its rights.
 func (s *Service) takeName(old inventory.Machine, t inventory.Token, now time.Time) error {
 	if len(old.Services) == 0 || overlap(old.Services, t.Services) {
 		return s.ledger.replace(old, now, s.opts.Lifetime)

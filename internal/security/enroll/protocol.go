@@ -46,9 +46,9 @@ type joinRequest struct {
 type checkInRequest struct {
 	// Addresses are those of its interfaces.
 	Addresses []string `json:"addresses,omitempty"`
-	// IsLast is set by a program that stops. That frees the machine's name, unless Returns says that it only restarts or reboots.
-	IsLast  bool `json:"last,omitempty"`
-	Returns bool `json:"returns,omitempty"`
+	// IsLast is set by a program that stops. That frees the machine's name, unless WillReturn says that it only restarts or reboots.
+	IsLast     bool `json:"last,omitempty"`
+	WillReturn bool `json:"will_return,omitempty"`
 	// Troubles are the details of all that an agent has. Agent tells the agents of one host apart.
 	Troubles map[inventory.TroubleKind]string `json:"troubles,omitempty"`
 	Agent    string                           `json:"agent,omitempty"`

@@ -38,8 +38,8 @@ type Renewer struct {
 	Version string
 	// Agent tells the agents of one host apart.
 	Agent string
-	// Returns reports whether the program stops only for a restart or a reboot. It may be nil.
-	Returns func() bool
+	// WillReturn reports whether the program stops only for a restart or a reboot. It may be nil.
+	WillReturn func() bool
 
 	log      *slog.Logger
 	faults   *faults.Set
@@ -223,7 +223,7 @@ func (r *Renewer) checkOut(ctx context.Context) {
 	defer cancel()
 	last := r.request()
 	last.IsLast = true
-	last.Returns = r.Returns != nil && r.Returns()
+	last.WillReturn = r.WillReturn != nil && r.WillReturn()
 	for files, endpoint := range r.answered {
 		_, _ = last.send(ctx, files, Endpoints(files.Cert, []string{endpoint})) // Otherwise the name is free after onlineTTL.
 	}

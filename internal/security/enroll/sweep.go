@@ -92,6 +92,10 @@ func (s *Service) sweepMachine(m inventory.Machine, now time.Time) error {
 // isObsolete reports whether the record of an offline machine can go. It comes back if the machine does. The status misses a node or a
 // static load balancer for longer than a short certificate lasts.
 func (l ledger) isObsolete(m inventory.Machine, now time.Time) bool {
+	isRevoked := l.checkRevoked(m.Identity) != nil
+	if isRevoked && m.Role == pki.Node { // It renews its own certificate, so it can return at any time.
+		return false
+	}
 	isAutoscaled := m.Role.IsHooks() || l.isAutoscaled(m)
 	if isAutoscaled && !m.Departed.IsZero() && now.Sub(m.Departed) > keepDeparted {
 		return true
@@ -99,16 +103,15 @@ func (l ledger) isObsolete(m inventory.Machine, now time.Time) bool {
 	if !now.After(m.Expires) {
 		return false
 	}
-	isExpected := m.Role != pki.Host && !isAutoscaled && !m.IsForgotten && l.checkRevoked(m.Identity) == nil
+	isExpected := m.Role != pki.Host && !isAutoscaled && !m.IsForgotten && !isRevoked
 	return !isExpected || now.Sub(m.Expires) > DefaultLifetime
 }
 
-// limitRevocation gives the revocation of a machine an end, which only its record knows. That of a node has none, because a node renews
-// its own certificate.
+// limitRevocation gives the revocation of a machine an end, which only its record knows.
 func (s *Service) limitRevocation(m inventory.Machine, now time.Time) error {
 	key := revokedDir.Child(m.ID)
 	r, isRevoked := read[revocation](s.ledger, key)
-	if !isRevoked || m.Role == pki.Node {
+	if !isRevoked {
 		return nil
 	}
 	r.Until = lastExpiry(m, now, s.opts.Lifetime)

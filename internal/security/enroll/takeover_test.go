@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,6 +79,8 @@ func TestWhoKeepsName(t *testing.T) {
 		{"loses power", "web", otherAddress, lockedOut},
 		{"loses power", "api", otherAddress, spared},
 		{"is behind NAT", "web", otherAddress, refused},
+		{"is behind NAT, and reboots", "web", otherAddress, refused},
+		{"is behind NAT, and is cut off", "api", otherAddress, refused},
 		{"reboots", "web", someAddress, refused},
 		{"reboots", "api", someAddress, refused},
 		{"reboots", "web", otherAddress, lockedOut}, // It was installed anew.
@@ -115,6 +118,9 @@ func (n *testNode) meet(cert *x509.Certificate, fate string) {
 		must("", n.ledger.put(EntryKey("web", "a"), "10.0.0.5:80", time.Minute))
 	case "is behind NAT":
 		n.noteInterfaces(identity(cert), []netip.Addr{netip.MustParseAddr("192.168.0.2")})
+	case "is behind NAT, and reboots", "is behind NAT, and is cut off":
+		n.meet(cert, "is behind NAT")
+		n.meet(cert, strings.TrimPrefix(fate, "is behind NAT, and "))
 	case "reboots":
 		must("", n.checkOut(identity(cert), true, time.Now()))
 	case "is cut off":
@@ -132,6 +138,22 @@ func (n *testNode) meet(cert *x509.Certificate, fate string) {
 		n.meet(cert, "leaves")
 		must(n.CheckInAt(time.Now(), cert, otherAddress))
 		n.goOffline(cert)
+	}
+}
+
+// At a shared URL, a token's holder can claim any address.
+func TestDeclaredAddressTakesNoLivingName(t *testing.T) {
+	t.Parallel()
+	for _, fate := range []string{"loses power", "reboots"} {
+		n := newTestNode(t, newCA())
+		old := n.joins(request(n.token(pki.Host, true, "web"), "a", "web"))
+		must(n.CheckInAt(time.Now(), old, someAddress))
+		n.meet(old, fate)
+		req := request(n.token(pki.Host, true, "api"), "a", "api")
+		req.Declared = []string{someAddress.String()}
+		if _, err := n.join(req, otherAddress, time.Now()); codeOf(err) != CodeNameTaken {
+			t.Errorf("the host %s: %v", fate, err)
+		}
 	}
 }
 
@@ -176,7 +198,7 @@ func TestWhatTheSweepForgets(t *testing.T) {
 	n.sweepAfter(time.Now().Add(keepDeparted+time.Minute), forgetGrace)
 	want("after a week", 3, 4)
 	n.sweepAfter(time.Now().Add(DefaultLifetime*3/2), forgetGrace)
-	want("while a late renewal may be valid", 1, 4)
+	want("while a late renewal may be valid", 2, 4)
 	n.sweepAfter(later, forgetGrace)
-	want("in the end, the node's", 1, 1)
+	want("in the end, the node's", 2, 1)
 }

@@ -24,7 +24,7 @@ const (
 	tidyInterval = time.Hour
 
 	// Once the store has reached three quarters of a limit, an account that has more than one of shares parts of it cannot grow.
-	shares = 16
+	shares = 32
 	// A share is never smaller than this.
 	minShareKeys  = 100
 	minShareBytes = 64 << 10
@@ -43,8 +43,8 @@ type Account struct {
 	// Name is unique, and stands in refusals.
 	Name string
 	Budget
-	// IsGroup is true for an account that many credentials share. Its budget does not shrink, or one of them could stop all the others.
-	IsGroup bool
+	// NeverShrinks is true for an account that all services depend on.
+	NeverShrinks bool
 }
 
 // A Book has the accounts of one node. It is safe for concurrent use. A nil one admits everything.
@@ -70,7 +70,8 @@ type usage struct {
 }
 
 type item struct {
-	size   int64     // 0 for a key that is gone
+	// size is that of the key and the largest value since the latest recount: a write of a smaller one may have failed.
+	size   int64
 	seenAt time.Time // when it was last known to exist
 }
 
@@ -84,7 +85,8 @@ func (b *Book) Charge(key registry.Key, value string, accounts ...Account) error
 	if b.usageOf(accounts[0]).has(key, size) {
 		return nil
 	}
-	if size > b.storedSize(key) {
+	stored := b.storedSize(key)
+	if size > stored {
 		for _, a := range accounts {
 			if err := b.checkRoom(a, key, size); err != nil {
 				return err
@@ -94,7 +96,7 @@ func (b *Book) Charge(key registry.Key, value string, accounts ...Account) error
 	parent := key.Parent()
 	createsParent := b.storedSize(parent) == 0 // A directory outlasts its keys.
 	for _, a := range accounts {
-		b.usageOf(a).note(key, size)
+		b.usageOf(a).note(key, max(size, stored))
 		if createsParent {
 			b.usageOf(a).note(parent, int64(len(parent)))
 		}
@@ -166,7 +168,7 @@ func (b *Book) checkRoom(a Account, key registry.Key, size int64) error {
 // excess returns the refusal for an account that would hold too much, or nil.
 func (b *Book) excess(a Account, held Budget) error {
 	allowed := a.Budget
-	if !a.IsGroup {
+	if !a.NeverShrinks {
 		allowed = b.shrink(allowed, held)
 	}
 	var cause string
@@ -214,22 +216,24 @@ func (b *Book) recount(u *usage) {
 	u.countedAt = now
 	u.bytes = 0
 	for key, it := range u.keys {
-		it.size = b.storedSize(key)
-		if it.size > 0 {
+		stored := b.storedSize(key)
+		if stored > 0 {
 			it.seenAt = now
 		}
-		u.bytes += it.size
-		u.keys[key] = it
 		if now.Sub(it.seenAt) > registry.DefaultRetention {
 			delete(u.keys, key)
+			continue
 		}
+		it.size = max(stored, int64(len(key)))
+		u.bytes += it.size
+		u.keys[key] = it
 	}
 }
 
 func (u *usage) has(key registry.Key, size int64) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.keys[key].size == size
+	return u.keys[key].size >= size
 }
 
 // with returns what the account would hold after a write. The caller holds the lock.
@@ -245,6 +249,7 @@ func (u *usage) with(key registry.Key, size int64) Budget {
 func (u *usage) note(key registry.Key, size int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	size = max(size, u.keys[key].size)
 	u.bytes += size - u.keys[key].size
 	u.keys[registry.Key(strings.Clone(string(key)))] = item{size: size, seenAt: time.Now()} // The key may be part of a request's memory.
 }

@@ -3,6 +3,7 @@ package quota
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -47,7 +48,7 @@ func TestRemovalFreesBytesAndLaterKeys(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go b.Run(ctx)
-		a := Account{Name: "a", Budget: Budget{Bytes: 10_100, Keys: 15}}
+		a := Account{Name: "a", Budget: Budget{Bytes: 10_200, Keys: 15}}
 		if n := b.fill("/d/a", 1000, a); n != 10 {
 			t.Errorf("%d keys fit the bytes", n)
 		}
@@ -74,7 +75,7 @@ func TestNewAccountsCannotFillStore(t *testing.T) {
 	for _, limits := range []registry.Limits{{Bytes: 4 << 20}, {Entries: 4000}} {
 		store := newBook(limits).store
 		runaway := Account{Name: "runaway", Budget: Budget{Bytes: 1 << 30, Keys: 1 << 20}}
-		group := Account{Name: "group", Budget: runaway.Budget, IsGroup: true}
+		group := Account{Name: "group", Budget: runaway.Budget, NeverShrinks: true}
 		var b *Book
 		for node := range 3 {
 			b = NewBook(store, limits)
@@ -86,7 +87,7 @@ func TestNewAccountsCannotFillStore(t *testing.T) {
 		if !b.put("/d/0-1", 1000, runaway, group) {
 			t.Errorf("%+v: the heartbeat of a key from before the restart is refused", limits)
 		}
-		if n := b.fill("/d/other", 1000, Account{Name: "other", Budget: runaway.Budget}, group); n < 200 {
+		if n := b.fill("/d/other", 1000, Account{Name: "other", Budget: runaway.Budget}, group); n < 100 {
 			t.Errorf("%+v: another credential of the group can write %d keys", limits, n)
 		}
 	}
@@ -95,12 +96,35 @@ func TestNewAccountsCannotFillStore(t *testing.T) {
 func TestGroupBoundsItsMembers(t *testing.T) {
 	t.Parallel()
 	b := newBook(registry.Limits{})
-	group := Account{Name: "group", Budget: Budget{Bytes: 1 << 20, Keys: 26}, IsGroup: true}
+	group := Account{Name: "group", Budget: Budget{Bytes: 1 << 20, Keys: 26}}
 	total := 0
 	for i := range 5 {
-		total += b.fill(fmt.Sprintf("/d/%d-", i), 1, Account{Name: fmt.Sprint(i), Budget: Budget{Bytes: 1 << 20, Keys: 10}}, group)
+		total += b.fill(fmt.Sprintf("/d/%d-", i), 1, Account{Name: strconv.Itoa(i), Budget: Budget{Bytes: 1 << 20, Keys: 10}}, group)
 	}
 	if total != 25 {
 		t.Errorf("%d keys", total)
 	}
+}
+
+// The store decides on a write after the accounts have, and may refuse it.
+func TestFailedWritesGainNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBook(registry.Limits{})
+		a := Account{Name: "a", Budget: Budget{Bytes: 10_200, Keys: 100}}
+		n := 0
+		for ; b.put(fmt.Sprint("/d/", n), 1000, a); n++ {
+			_ = b.Charge(registry.Key(fmt.Sprint("/d/", n)), "", a) // It is never refused.
+		}
+		if n != 10 {
+			t.Errorf("%d values fit, with a small write that fails after each", n)
+		}
+		a.Name = "b"
+		for n = 0; b.Charge(registry.Key(fmt.Sprint("/", strings.Repeat("x", 1000), n)), "", a) == nil; n++ {
+			time.Sleep(recountPause)
+		}
+		if n != 10 {
+			t.Errorf("the book keeps %d long keys that the store has refused", n)
+		}
+	})
 }

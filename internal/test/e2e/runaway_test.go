@@ -21,21 +21,25 @@ type runaway struct {
 
 var runaways = map[string]func(*testing.T, *site) runaway{
 	"host": func(t *testing.T, s *site) runaway {
+		t.Helper()
 		return runaway{s.joinedClient(t, "host", "--service=blog", "--port=1"), []string{
 			"/_checks/services/blog/runaway:%s", "/_drain/services/blog/~%s",
 		}}
 	},
 	"sync": func(t *testing.T, s *site) runaway {
+		t.Helper()
 		return runaway{s.joinedClient(t, "sync"), []string{
 			"/_hooks/%s:blog", "/_drain/services/blog/%s.x", "/services/blog/%s.x", enroll.SyncLeaseDir([]string{"blog"}) + "%s",
 		}}
 	},
 	"balancer": func(t *testing.T, s *site) runaway {
+		t.Helper()
 		b, err := s.JoinBalancer(t.Context(), testsite.BalancerOptions{Name: "runaway"})
 		must(t, err)
 		return runaway{s.clientAt(t, b.Path("var/lib/rollcall/balancer")), []string{"/_lbsync/%s/runaway.0a1b2c3d"}}
 	},
 	"deployer": func(t *testing.T, s *site) runaway {
+		t.Helper()
 		_, token, _ := strings.Cut(strings.TrimSpace(inJob(t, s, "blog")), "ROLLCALL_TOKEN=")
 		c, err := client.New(s.Endpoints(), client.Options{TLS: s.TLS, Token: func() (string, error) { return token, nil }})
 		must(t, err)

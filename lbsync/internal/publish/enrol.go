@@ -41,7 +41,7 @@ func (r *Reporter) enrol(ctx context.Context, list []reports.Report, what scope)
 				return nil, err
 			}
 		}
-		m := r.enrolOne(ctx, config, enrolled)
+		m := r.enrolOne(config, enrolled)
 		r.describe(m, served, list)
 		r.stored[config] = enrolled[m.Label()].Text()
 		if m.Text() != r.stored[config] {
@@ -155,11 +155,11 @@ func (r *Reporter) readMembers(ctx context.Context) (map[string]reports.Member, 
 	return all, err
 }
 
-func (r *Reporter) enrolOne(ctx context.Context, config string, enrolled map[string]reports.Member) *reports.Member {
+func (r *Reporter) enrolOne(config string, enrolled map[string]reports.Member) *reports.Member {
 	m := r.members[config]
 	switch {
 	case m == nil:
-		m = r.resume(ctx, config, enrolled)
+		m = r.resume(config, enrolled)
 	case enrolled[m.Label()].Started.After(m.Started): // A clone has started with a copy of the label.
 		m = r.newMember(config, reports.NewID())
 	}
@@ -178,7 +178,7 @@ func (r *Reporter) MemberID(config string) string { return r.ids.get(config) }
 
 // resume returns the member that a balancer was before this process started, or else a new one. A member under a previous name stays
 // until the new one is written: access rules may refuse the new name, and the balancer serves all the same.
-func (r *Reporter) resume(ctx context.Context, config string, enrolled map[string]reports.Member) *reports.Member {
+func (r *Reporter) resume(config string, enrolled map[string]reports.Member) *reports.Member {
 	label := r.Identities[config].Label()
 	previous, there := enrolled[label]
 	if isCopy := previous.InstanceID != "" && r.InstanceID != "" && previous.InstanceID != r.InstanceID; isCopy {
