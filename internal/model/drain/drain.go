@@ -108,8 +108,11 @@ func Parse(value string) Mark {
 // Over tells whether the mark has ended by itself.
 func (m Mark) Over(now time.Time) bool { return !m.Until.IsZero() && !now.Before(m.Until) }
 
-// Life returns the TTL for a mark that is written once more; 0 is for good.
-func (m Mark) Life(now time.Time) time.Duration {
+// Life is [TTL] by this machine's clock.
+func (m Mark) Life() time.Duration { return TTL(m, time.Now()) }
+
+// TTL returns the one for a mark that is written once more; 0 is for good.
+func TTL(m Mark, now time.Time) time.Duration {
 	if m.Until.IsZero() {
 		return 0
 	}

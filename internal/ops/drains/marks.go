@@ -176,9 +176,9 @@ func write(ctx context.Context, c *client.Client, key string, s state, old *clie
 	case len(s.all()) > 0:
 		now := c.Now()
 		m := s.mark(now)
-		options := client.SetOptions{TTL: m.Life(now), PrevExist: client.PrevAbsent}
+		options := client.SetOptions{TTL: drain.TTL(m, now), PrevExist: client.PrevAbsent}
 		if old != nil {
-			options = client.SetOptions{TTL: m.Life(now), PrevValue: old.Value}
+			options = client.SetOptions{TTL: drain.TTL(m, now), PrevValue: old.Value}
 		}
 		return c.Set(ctx, drain.Key(key), m.Value(), options)
 	case old != nil:

@@ -117,7 +117,7 @@ func (m *Machines) Drain(ctx context.Context, id string, d Departure) (users str
 	default:
 		d.Reason = cmp.Or(d.Reason, mark.Reason)
 	}
-	life := max(d.Timeout+d.Stay, mark.Life(m.Client.Now())) // Somebody else may know that the machine stays away for longer.
+	life := max(d.Timeout+d.Stay, drain.TTL(mark, m.Client.Now())) // Somebody else may know that the machine stays away for longer.
 	if mark.Order != "" && mark.Until.IsZero() {
 		life = 0
 	}
@@ -155,7 +155,7 @@ func (m *Machines) depart(ctx context.Context, id string, mark drain.Mark, ownMa
 		return users, err
 	}
 	mark.Removed, mark.Users = true, users
-	life := mark.Life(m.Client.Now())
+	life := drain.TTL(mark, m.Client.Now())
 	if life == 0 && mark.Order == "" {
 		life = Stay
 	}
@@ -250,7 +250,7 @@ func (m *Machines) markDown(ctx context.Context, id string, deadline time.Time) 
 		return err
 	}
 	mark.ID, mark.Down = drain.NewID(), true
-	_, err = m.Client.Set(ctx, f.Key, mark.Value(), client.SetOptions{TTL: mark.Life(m.Client.Now()), PrevValue: f.Value})
+	_, err = m.Client.Set(ctx, f.Key, mark.Value(), client.SetOptions{TTL: drain.TTL(mark, m.Client.Now()), PrevValue: f.Value})
 	if client.IsNotFound(err) || client.IsTestFailed(err) { // The machine is back, or the wait for another entry was faster.
 		return nil
 	}
@@ -301,7 +301,7 @@ func (m *Machines) Return(ctx context.Context, id, by string) error {
 		return err
 	}
 	if order := drain.Parse(mark.Order); mark.Order != "" && !order.Over(m.Client.Now()) {
-		_, err = m.Client.Update(ctx, drain.Key(id), mark.Order, client.UpdateOptions{TTL: order.Life(m.Client.Now())})
+		_, err = m.Client.Update(ctx, drain.Key(id), mark.Order, client.UpdateOptions{TTL: drain.TTL(order, m.Client.Now())})
 	} else {
 		_, err = m.Client.Delete(ctx, drain.Key(id), client.DeleteOptions{})
 	}

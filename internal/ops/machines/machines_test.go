@@ -439,7 +439,7 @@ func TestResumeKeepsTheEndOfTheDrain(t *testing.T) {
 			}
 			mark = drain.Parse(event.Node.Value)
 			s.set(drain.Key(id), event.Node.Value)
-			if _, err := s.Resume(t.Context(), id, mark); err != nil || s.mark().Life(time.Now()) < stay {
+			if _, err := s.Resume(t.Context(), id, mark); err != nil || s.mark().Life() < stay {
 				t.Errorf("after %s: %s, %v", event.Node.Value, s.mark(), err)
 			}
 		}

@@ -144,5 +144,5 @@ func (l ledger) endDeparture(name string, now time.Time) error {
 	if mark.Order == "" || order.Over(now) {
 		return l.remove(key)
 	}
-	return l.put(key, mark.Order, order.Life(now))
+	return l.put(key, mark.Order, drain.TTL(order, now))
 }

@@ -130,6 +130,7 @@ var groups = []struct {
 	{uiMutants, uiTests},
 	{startingMutants, startingTests},
 	{selfIssuedMutants, selfIssuedTests},
+	{monthsMutants, monthsTests},
 	{hangMutants, hangTests},
 	{podBalancerMutants, podBalancerTests},
 	{mirrorMutants, mirrorTests},
