@@ -5,7 +5,7 @@ var joinMutants = []mutant{
 	{"join: a token is good for any role", "internal/security/enroll/ledger.go", "case t.Role != s.Role:", "case false:"},
 	{"join: a token is good for any service", "internal/security/enroll/handler.go", "id.Role == pki.Host && !slices.Contains(t.Services", "false && !slices.Contains(t.Services"},
 	{"join: a host keeps services that its token lacks", "internal/security/enroll/handler.go", " && slices.Contains(a.token.Services, other)", ""},
-	{"join: a living machine loses its name", "internal/security/enroll/handler.go", "case s.ledger.isOnline(m.ID):", "case false:"},
+	{"join: a living machine loses its name", "internal/security/enroll/names.go", "case l.isOnline(m.ID):", "case false:"},
 	{"join: any server gets the token", "internal/security/enroll/client.go", " || chain[0].CheckSignatureFrom(chain[i]) != nil", ""},
 	{"join: a revoked machine is served", "internal/security/access/enrolled.go", "err == nil && who.enrolled != nil", "false"},
 	{"join: a machine gets the rules of a certificate with its name", "internal/security/access/caller.go",

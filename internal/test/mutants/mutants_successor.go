@@ -1,6 +1,6 @@
 package main
 
-const successorFile = "internal/security/enroll/successor.go"
+const successorFile = "internal/security/enroll/names.go"
 
 // successorMutants let a join end drains that must stay.
 var successorMutants = []mutant{
