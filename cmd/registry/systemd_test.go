@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/base/systemd"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/lbsync/lbtest"
 )
@@ -117,7 +118,7 @@ func TestHostUnit(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "registry")
 	childtest.WriteScript(t, program, "#!/bin/sh\nprintf '%s\\n' \"$@\"\n")
 	_, script, _ := strings.Cut(readFile(t, hostUnit), "ExecStart=/bin/sh -c '")
-	script, _, _ = strings.Cut(script, "'\nExecReload")
+	script, _, _ = strings.Cut(script, "'\n")
 	script = strings.NewReplacer("$$", "$", unitsProgram, program).Replace(script)
 	for _, tt := range []struct{ vars, want []string }{
 		{nil, nil},
@@ -239,10 +240,31 @@ func TestLbsyncUnitStopsLast(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		childtest.WriteScript(t, dir+"/systemctl", "#!/bin/sh\nprintf x >>calls; [ $(cat calls) = xxx ] || echo '"+c.job+"'\n")
-		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", strings.TrimPrefix(strings.Join(unitSettings(t, lbsyncUnit, c.setting), ";"), "-"))
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", strings.TrimPrefix(unitSettings(t, lbsyncUnit, c.setting)[0], "-"))
 		cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
 		if out, err := cmd.CombinedOutput(); err != nil || readFile(t, dir+"/calls") != c.calls {
 			t.Errorf("%+v: %v, %s, calls %s", c, err, out, readFile(t, dir+"/calls"))
+		}
+	}
+}
+
+// The last ExecStop of a machine's unit tells the program whether it will return.
+func TestUnitsMarkRestartAndReboot(t *testing.T) {
+	for _, unit := range []string{hostUnit, lbsyncUnit} {
+		for jobs, want := range map[string]bool{
+			"7 reboot.target start waiting": true, "7 rollcall.service restart running": true,
+			"7 rollcall.service stop running": false, "No jobs running.": false,
+		} {
+			dir := t.TempDir()
+			t.Setenv("RUNTIME_DIRECTORY", dir)
+			childtest.WriteScript(t, dir+"/systemctl", "#!/bin/sh\necho '"+jobs+"'\n")
+			stops := unitSettings(t, unit, "ExecStop")
+			script := strings.ReplaceAll(strings.TrimLeft(stops[len(stops)-1], "-+"), "%t/%N", dir)
+			cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", script)
+			cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
+			if out, err := cmd.CombinedOutput(); err != nil || systemd.WillReturn() != want {
+				t.Errorf("%s with %q: %v, %s", unit, jobs, err, out)
+			}
 		}
 	}
 }
