@@ -15,4 +15,8 @@ var monthsMutants = []mutant{
 	{"months: a sync undrains a revoked host", "internal/security/access/hooks.go", "|| isDrain &&", "|| false && isDrain &&"},
 }
 
-var monthsTests = [][]string{{"./registry/client", "-run", "NowIs"}, {"./internal/register/agent", "-run", "Clone|PortCheck"}}
+var monthsTests = [][]string{
+	{"./internal/security/enroll", "./internal/security/quota", "./internal/security/access", "./internal/fleet/status", "-short"},
+	{"./registry/client", "-run", "NowIs"},
+	{"./internal/register/agent", "-run", "Clone|PortCheck"},
+}
