@@ -138,14 +138,9 @@ func Set(ctx context.Context, c *client.Client, entry string, mark Mark, life ti
 	mark.ID = NewID()
 	mark.At = now.Truncate(time.Second)
 	if life > 0 { // The TTL alone is not enough: a registry that restarts gives all keys their time once more.
-		mark.Until = End(now, life)
+		mark.Until = mark.At.Add(life).Add(time.Second - 1).Truncate(time.Second)
 	}
 	return c.Set(ctx, Key(entry), mark.Value(), client.SetOptions{TTL: life})
-}
-
-// End returns [Mark].Until for a drain that begins now. As with its TTL, the time is rounded up to seconds.
-func End(now time.Time, life time.Duration) time.Time {
-	return now.Truncate(time.Second).Add(life).Add(time.Second - 1).Truncate(time.Second)
 }
 
 // Get returns the mark of an entry, or of a machine. There is none if nobody has drained it, or if that is over.

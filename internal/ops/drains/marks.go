@@ -221,17 +221,27 @@ func Add(ctx context.Context, from snapshot.Source, key string, d drain.Mark, li
 func add(
 	ctx context.Context, from snapshot.Source, key string, d drain.Mark, life time.Duration, prepare func(*state) bool,
 ) (*client.Response, error) {
-	_, resp, err := update(ctx, from, key, func(s *state) bool {
+	s, resp, err := update(ctx, from, key, func(s *state) bool {
 		if !prepare(s) {
 			return false
 		}
 		now := from.Client.Now().UTC()
 		d.At = now.Truncate(time.Second)
 		if life > 0 {
-			d.Until = drain.End(now, life)
+			d.Until = now.Add(life)
 		}
 		s.put(d)
 		return true
 	})
-	return resp, err
+	if err != nil || resp == nil || resp.Node == nil || life == 0 || len(s.drains) > 1 {
+		return resp, err
+	}
+	// This makes the end exact. Scripts get its answer from "drain --for --json", so it cannot be left out.
+	m := drain.Parse(resp.Node.Value)
+	m.Until = resp.Node.Expiration.Truncate(time.Second)
+	corrected, err := from.Client.Set(ctx, drain.Key(key), m.Value(), client.SetOptions{TTL: life, PrevValue: resp.Node.Value})
+	if client.IsTestFailed(err) || client.IsNotFound(err) || client.IsOutcomeUnknown(err) && ctx.Err() == nil {
+		return resp, nil
+	}
+	return corrected, err
 }
