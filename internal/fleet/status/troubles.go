@@ -49,11 +49,14 @@ func describeTrouble(t inventory.Trouble) (what, action string) {
 		return fmt.Sprintf("Host %s: %s", t.Name, t.Detail),
 			`"journalctl -u rollcall-host" there has the error. Correct it, and run "systemctl reload-or-restart rollcall-host".`
 	case inventory.Clone:
-		return fmt.Sprintf("The machine at %s is a clone of host %s (%s), and gets no traffic", t.Address, t.Name, t.Detail),
-			"Stop rollcall-host on the clone, or join it under its own name. See docs/troubleshooting.md#a-host-was-cloned."
+		return fmt.Sprintf("Host %s was cloned: %s has its entry, and the machine at %s gets no traffic", t.Name, t.Detail, t.Address),
+			"Stop rollcall-host on the copy, or join that under its own name. See docs/troubleshooting.md#a-host-was-cloned."
+	case inventory.Denied:
+		return fmt.Sprintf("Host %s cannot register %s", t.Name, t.Detail),
+			`Check key and value in /etc/rollcall/register.d there, and run "systemctl reload rollcall-host".`
 	case inventory.Replaced:
 		return fmt.Sprintf("The %s %s at %s is locked out, because another machine has joined with its name", t.Role, t.Name, t.Address),
-			`Stop it, or repeat "registry join" there with another --name and a new token.`
+			"Stop it, or join it under another name. See docs/troubleshooting.md#rename-a-host."
 	case inventory.Refused:
 		return fmt.Sprintf("The machine %s at %s has failed to join as a %s: %s", t.Name, t.Address, t.Role, t.Detail),
 			`Repeat "registry join" there, or replace the machine and correct its launch template. This is listed for an hour.`
@@ -74,7 +77,7 @@ func (s *Status) addNamesakes() {
 		if slices.Sort(all); len(slices.Compact(all)) > 1 {
 			s.add(Problem{
 				Severity: Degraded, Kind: OfMachine, Text: "Several hosts are named " + name + ": " + Some(all),
-				Action: "Give all but one another name. See docs/troubleshooting.md#a-host-was-cloned.",
+				Action: "Give all but one another name. See docs/troubleshooting.md#rename-a-host.",
 			})
 		}
 	}

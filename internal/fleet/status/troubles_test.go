@@ -92,7 +92,8 @@ func TestNamesakes(t *testing.T) {
 func TestTroubles(t *testing.T) {
 	t.Parallel()
 	for kind, words := range map[inventory.TroubleKind]string{
-		inventory.InvalidSettings: "Host a: detail (likewise b)", inventory.Clone: "clone of host a", inventory.Replaced: "locked out",
+		inventory.InvalidSettings: "Host a: detail (likewise b)", inventory.Clone: "Host a was cloned",
+		inventory.Denied: "cannot register detail", inventory.Replaced: "locked out",
 		inventory.Refused: "failed to join as a host: detail",
 	} {
 		var cluster status.Cluster

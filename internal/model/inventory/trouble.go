@@ -19,6 +19,7 @@ type TroubleKind string
 const (
 	InvalidSettings TroubleKind = "settings" // which file of the agent is invalid
 	Clone           TroubleKind = "clone"    // the address of the machine that has the same certificate, and had the entry first
+	Denied          TroubleKind = "denied"   // the entry that the nodes refuse, and why
 	Replaced        TroubleKind = "replaced" // none; another machine has taken the name
 	Refused         TroubleKind = "refused"  // why its join has failed
 )

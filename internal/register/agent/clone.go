@@ -3,63 +3,52 @@ package agent
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/security/enroll"
 )
 
-// Only a copy of a joined host has its certificate. So if another machine keeps the entry of a joined host alive, this one is a clone, and
-// must not take the place of the original while that restarts or reboots.
+// Only a copy of a joined host has its certificate. So if another machine keeps the entry of a joined host alive, one of the two is a
+// clone. The one that has the entry keeps it, also while it restarts or reboots.
 
-// An original is the other machine, as a joined host sees it while it waits for its key.
-type original struct {
+// A twin is the other machine, as a joined host sees it while it waits for its key.
+type twin struct {
 	firstLook time.Time
-	// address is set once it has sent a heartbeat. Until then, the entry may be this machine's own, from before a change of its address.
+	// address is set once the entry's lease was renewed. Until then, it may be this machine's own, from before a change of its address.
 	address  string
 	lastSeen time.Time
 }
 
 // observe takes a look at the entry, which has another machine's value.
-func (o *original) observe(ctx context.Context, s *Service, value string) {
-	o.lastSeen = time.Now()
-	o.firstLook = cmp.Or(o.firstLook, o.lastSeen)
-	if o.address != "" || s.link == nil {
+func (t *twin) observe(ctx context.Context, s *Service, value string) {
+	t.lastSeen = time.Now()
+	t.firstLook = cmp.Or(t.firstLook, t.lastSeen)
+	if t.address != "" || s.link == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	lease, err := s.client.Lease(ctx, s.entry.key)
-	if err == nil && lease.TTL > 0 && lease.Age < o.lastSeen.Sub(o.firstLook) {
-		o.address = addressIn(value)
-		s.host.originals.set(s.host.renewer, s.entry.key, o.address)
+	if err == nil && lease.TTL > 0 && lease.Age < t.lastSeen.Sub(t.firstLook) {
+		t.address = addressIn(value)
+		s.host.troubles.set(inventory.Clone, s.Key, t.address)
 	}
 }
 
-// mayReturn reports whether the original is known, and has been away for less than a reboot takes.
-func (o *original) mayReturn() bool {
-	return o.address != "" && time.Since(o.lastSeen) < enroll.RebootTime
-}
+// restartTime is how long a twin's agent may take to restart unannounced. It is short, because a node that restarts also renews leases:
+// the twin may not exist.
+const restartTime = 5 * time.Second
 
-// originals are the addresses of the originals that a host's services wait for, by the keys. The zero value is ready for use.
-type originals struct {
-	mu        sync.Mutex
-	addresses map[string]string
-}
-
-// set notes an address, or its end if that is empty, and has the status show one of them.
-func (o *originals) set(renewer *enroll.Renewer, key, address string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.addresses == nil {
-		o.addresses = map[string]string{}
+// mayReturn reports whether a twin that has no entry is only restarting or rebooting.
+func (t *twin) mayReturn(ctx context.Context, s *Service) bool {
+	if t.address == "" {
+		return false
 	}
-	o.addresses[key] = address
-	if address == "" {
-		delete(o.addresses, key)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if isRebooting, err := enroll.IsRebooting(ctx, s.client, s.TLS.Cert); isRebooting || err != nil {
+		t.lastSeen = time.Now()
 	}
-	renewer.Report(inventory.Clone, cmp.Or(slices.Sorted(maps.Values(o.addresses))...))
+	return time.Since(t.lastSeen) < restartTime
 }

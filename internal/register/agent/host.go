@@ -68,7 +68,7 @@ type Host struct {
 	clients   map[string]connection // of these services
 	services  map[string]*running   // by key
 	dirs      sync.Map              // the directory for each name of a service
-	originals originals
+	troubles  troubles
 	group     sync.WaitGroup
 	notice    string             // why the machine has to leave, empty if it stays
 	isWarming bool               // whether it has started only to wait in a warm pool
@@ -100,6 +100,8 @@ func (h *Host) Run(ctx, patience context.Context) error {
 	h.renewer.Version = h.Version
 	h.renewer.Agent = h.Dir
 	h.renewer.WillReturn = systemd.WillReturn
+	h.troubles.renewer = h.renewer
+	h.troubles.stopping = ctx.Done()
 	h.renewer.Announce(pki.Host, h.MetricsAddr)
 	defer h.renewer.Start(patience)()
 	notices := h.followMachine(ctx)

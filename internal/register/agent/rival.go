@@ -9,6 +9,7 @@ import (
 	"rollcall/internal/base/faults"
 	"rollcall/internal/base/sleep"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
 	"rollcall/internal/ops/machines"
 	"rollcall/registry/client"
 )
@@ -20,8 +21,8 @@ import (
 // awaitKey waits while another machine keeps the service's key alive. It returns false if ctx ends before.
 func (s *Service) awaitKey(ctx, patience context.Context) bool {
 	var told time.Time
-	var other original
-	defer s.host.originals.set(s.host.renewer, s.entry.key, "")
+	var other twin
+	defer s.host.troubles.set(inventory.Clone, s.Key, "")
 	for pause := time.Duration(0); ; sleep.For(ctx, pause) {
 		asking, cancel := context.WithTimeout(patience, dialTimeout)
 		present, err := s.read(asking, s.entry.key)
@@ -33,9 +34,8 @@ func (s *Service) awaitKey(ctx, patience context.Context) bool {
 		switch {
 		case err != nil && pause > 0: // The other one may still be there.
 			other.lastSeen = time.Now()
-		case !isTaken && other.mayReturn():
-			err = fmt.Errorf("this machine is a clone of the one at %s, which may only be rebooting; restart the agent to take its place",
-				other.address)
+		case !isTaken && other.mayReturn(ctx, s):
+			err = fmt.Errorf("the machine at %s has the same certificate, and is restarting", other.address)
 		case !isTaken:
 			return true
 		case time.Since(told) >= hoststate.RivalInterval && hoststate.RivalIn(present.Value) == "" && ctx.Err() == nil:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/inventory"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/test/testenv"
 	"rollcall/registry/client"
@@ -111,41 +112,57 @@ func TestWarmPoolKeepsSetting(t *testing.T) {
 	})
 }
 
-// A joined host waits for another machine's entry. It takes the key at once if that entry was only left behind, as by itself at a previous
-// address. If it had heartbeats, this machine is a clone, and the original may be rebooting.
+// A joined host waits for the entry of another machine. It takes the key when that machine has gone, but not while it restarts or reboots.
 func TestCloneWaitsForOriginal(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
-	for _, isAlive := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			f := newFakeSite(t)
-			original, clone := newSettings(), newSettings()
-			clone.Value = "10.0.0.9:8080"
-			clone.TLS = joinedFiles(t, server)
-			if _, err := f.Set(t.Context(), original.Key, original.Value, client.SetOptions{TTL: original.TTL}); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSite(t)
+		original := newSettings()
+		clone := newSettings()
+		clone.Value = "10.0.0.9:8080"
+		clone.TLS = joinedFiles(t, server)
+		id, _ := enroll.Joined(clone.TLS.Cert)
+		_, stop, ended := f.run(t, original)
+		time.Sleep(time.Second)
+		_, stopClone, cloneEnded := f.run(t, clone)
+		for _, away := range []time.Duration{0, 5 * time.Minute} {
+			time.Sleep(time.Minute)
+			if _, err := f.Set(t.Context(), "/_access/rebooting/"+id.ID, "", client.SetOptions{TTL: away + time.Second}); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Second)
-			_, stopClone, cloneEnded := f.run(t, clone)
-			for round := 0; isAlive && round < 2; round++ {
-				_, stop, ended := f.run(t, original)
-				time.Sleep(time.Minute)
-				if got := addressIn(f.value(t)); got != original.Value {
-					t.Errorf("the entry has the address %s", got)
-				}
-				stop()
-				ended()
-				time.Sleep(enroll.RebootTime - time.Minute)
-				f.wantEntry(t, "while the original reboots", "")
+			stop()
+			time.Sleep(away + 2*time.Second)
+			if f.value(t) == clone.Value {
+				t.Errorf("the clone has the entry of an original that is away for %v", away)
 			}
-			if isAlive {
-				time.Sleep(time.Minute)
-			}
-			time.Sleep(original.TTL + 2*time.Second)
-			f.wantEntry(t, "after the other has gone", clone.Value)
-			stopClone()
-			cloneEnded()
-		})
+			_, nextStop, nextEnded := f.run(t, original)
+			ended()
+			stop = nextStop
+			ended = nextEnded
+		}
+		time.Sleep(time.Minute)
+		stop()
+		time.Sleep(restartTime + 2*retryPause)
+		f.wantEntry(t, "after the original has gone", clone.Value)
+		stopClone()
+		cloneEnded()
+		ended()
+	})
+}
+
+// The last check-in of a clone must not count as the original's.
+func TestTroublesOutlastServices(t *testing.T) {
+	t.Parallel()
+	stopping := make(chan struct{})
+	all := troubles{stopping: stopping}
+	all.set(inventory.Clone, "a", "10.0.0.4:80")
+	all.set(inventory.Clone, "b", "10.0.0.4:81")
+	all.set(inventory.Clone, "a", "")
+	close(stopping)
+	all.set(inventory.Clone, "b", "")
+	if got := all.details[inventory.Clone]; len(got) != 1 || got["b"] == "" {
+		t.Error(got)
 	}
 }

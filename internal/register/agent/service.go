@@ -98,6 +98,7 @@ type Service struct {
 	registered  chan struct{}
 	isWarming   bool   // see [Service.sayReady]
 	rival       string // the address of the machine with the same key that the log has named last
+	denial      denial
 	certChecked time.Time
 	drainEnds   time.Time // see [Service.draining]
 	hasBadCert  bool
@@ -130,7 +131,12 @@ func (s *Service) isRegistered() bool {
 }
 
 // noteFault records the outcome of an attempt for the agent's status and metrics.
-func (s *Service) noteFault(kind faults.Kind, err error) { s.host.Faults.Note(kind, s.Key, err) }
+func (s *Service) noteFault(kind faults.Kind, err error) {
+	s.host.Faults.Note(kind, s.Key, err)
+	if kind == faults.Register {
+		s.noteDenial(err)
+	}
+}
 
 // clearFaults ends those of a service that runs no more.
 func (s *Service) clearFaults() {

@@ -87,32 +87,35 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	if !isJoined {
 		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
 	}
-	isClone := req.Troubles[inventory.Clone] != "" // The record is the original's.
+	if req.Troubles[inventory.Clone] != "" {
+		return s.checkInClone(cert, req, from)
+	}
 	if req.IsLast {
 		s.noteTroubles(id, req, from)
-		if isClone {
-			return &Answer{}, nil
-		}
 		s.noteTarget(id, req, from)
 		return &Answer{}, s.checkOut(id, req.WillReturn, time.Now())
 	}
-	source := from
-	if isClone {
-		source = netip.Addr{}
-	}
-	answer, err := s.checkIn(cert, source, time.Now())
+	answer, err := s.checkIn(cert, from, time.Now())
 	if err != nil {
 		s.noteReplaced(id, from)
 		return nil, err
 	}
+	_ = s.noteRunning(id, false) // The next check-in tries again.
+	s.noteVersion(id, req.Version)
+	s.noteInterfaces(id, globalIPs(req.Addresses))
+	s.noteTarget(id, req, from)
 	s.noteTroubles(id, req, from)
-	if !isClone {
-		_ = s.noteRunning(id, false) // The next check-in tries again.
-		s.noteVersion(id, req.Version)
-		s.noteInterfaces(id, globalIPs(req.Addresses))
-		s.noteTarget(id, req, from)
-	}
 	return answer, nil
+}
+
+// checkInClone notes only the troubles of a machine that waits for the entry of its twin. All other records are the twin's.
+func (s *Service) checkInClone(cert *x509.Certificate, req checkInRequest, from netip.Addr) (*Answer, error) {
+	answer, _, err := s.renew(cert, time.Now())
+	if err == nil {
+		id, _ := pki.IdentityOf(cert)
+		s.noteTroubles(id, req, from)
+	}
+	return answer, err
 }
 
 // caller is [Service.Machine] for the certificate of a request. It does not check a signature that was verified with the connection.
@@ -125,28 +128,38 @@ func (s *Service) caller(r *http.Request, cert *x509.Certificate) (pki.Identity,
 
 // checkIn notes that a machine is online, and renews its certificate if that is due. The certificate must be from the cluster's CA.
 func (s *Service) checkIn(cert *x509.Certificate, from netip.Addr, now time.Time) (*Answer, error) {
-	id, _ := pki.IdentityOf(cert)
-	if err := s.ledger.checkRevoked(id); err != nil {
-		return nil, errors.Join(err, s.ledger.revokeKey(id))
-	}
-	answer, used := &Answer{}, cert
-	if id.Role == pki.Balancer {
-		s.ledger.suggestService(answer)
-	}
-	if s.isDue(cert, now) {
-		var err error
-		if cert, err = s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime); err != nil {
-			return nil, err
-		}
-		answer.Certificate = string(pki.EncodeCerts(cert, s.opts.CA.Cert))
+	answer, latest, err := s.renew(cert, now)
+	if err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.record(cert, used, from, now)
+	err = s.record(latest, cert, from, now)
 	if _, revoked := errors.AsType[*RefusedError](err); revoked {
 		return nil, err
 	}
 	return answer, nil // Certificates must not expire because the disk or the registry is full. The next check-in writes the record.
+}
+
+// renew returns the answer to a check-in, and the certificate that the machine then has.
+func (s *Service) renew(cert *x509.Certificate, now time.Time) (*Answer, *x509.Certificate, error) {
+	id, _ := pki.IdentityOf(cert)
+	if err := s.ledger.checkRevoked(id); err != nil {
+		return nil, nil, errors.Join(err, s.ledger.revokeKey(id))
+	}
+	answer := &Answer{}
+	if id.Role == pki.Balancer {
+		s.ledger.suggestService(answer)
+	}
+	if !s.isDue(cert, now) {
+		return answer, cert, nil
+	}
+	renewed, err := s.opts.CA.Issue(id, cert.PublicKey, pki.Addresses(cert), now, s.opts.Lifetime)
+	if err != nil {
+		return nil, nil, err
+	}
+	answer.Certificate = string(pki.EncodeCerts(renewed, s.opts.CA.Cert))
+	return answer, renewed, nil
 }
 
 // An admission is a join that has passed all checks.

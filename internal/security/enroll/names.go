@@ -1,23 +1,26 @@
 package enroll
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
+	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
 	"rollcall/registry"
+	"rollcall/registry/client"
 )
 
 // A name belongs to a machine while that machine lives. Clouds name machines after their addresses, so the next one with a name may be
 // of any service.
 
-// RebootTime is how long a machine may take to reboot.
-const RebootTime = 10 * time.Minute
+// rebootTime is how long a machine may take to reboot.
+const rebootTime = 10 * time.Minute
 
 // claimName returns the machines that lose their name to one that joins from an address.
 func (s *Service) claimName(t inventory.Token, id pki.Identity, isKnown bool, from netip.Addr) ([]inventory.Machine, error) {
@@ -77,6 +80,13 @@ func (l ledger) isRebooting(id string) bool {
 	return exists
 }
 
+// IsRebooting reports whether a machine with a certificate has checked out, and is going to return.
+func IsRebooting(ctx context.Context, c *client.Client, cert string) (bool, error) {
+	id, _ := Joined(cert)
+	_, exists, err := snapshot.Source{Client: c}.Get(ctx, string(rebootingDir.Child(id.ID)))
+	return exists, err
+}
+
 // checkOut notes that a machine has stopped in good order. That frees its name, unless it is going to return.
 func (s *Service) checkOut(id pki.Identity, willReturn bool, now time.Time) error {
 	s.mu.Lock()
@@ -86,7 +96,7 @@ func (s *Service) checkOut(id pki.Identity, willReturn bool, now time.Time) erro
 	switch {
 	case !isKnown || id.Role == pki.Node: // Other programs use the certificate of a node.
 	case willReturn:
-		err = s.ledger.put(rebootingDir.Child(id.ID), "", RebootTime)
+		err = s.ledger.put(rebootingDir.Child(id.ID), "", rebootTime)
 	case m.Departed.IsZero():
 		m.Departed = now
 		err = write(s.ledger, machineKey(id), m)

@@ -27,7 +27,7 @@ const (
 )
 
 // agentTroubles are those that only a host's agent knows.
-var agentTroubles = []inventory.TroubleKind{inventory.InvalidSettings, inventory.Clone}
+var agentTroubles = []inventory.TroubleKind{inventory.InvalidSettings, inventory.Clone, inventory.Denied}
 
 // A troubleRecord is the value of a lease in troublesDir.
 type troubleRecord struct {
@@ -104,8 +104,8 @@ func (s *Service) noteRefusal(req *joinRequest, from netip.Addr, err error) {
 
 // endRefusals ends the troubles of a machine that has now joined, perhaps under another name.
 func (l ledger) endRefusals(m inventory.Machine) (err error) {
-	for _, r := range readAll[troubleRecord](l, troublesDir, string(inventory.Refused)+":"+string(m.Role)+":") {
-		if r.Address == m.Address {
+	for _, r := range readAll[troubleRecord](l, troublesDir, "") {
+		if r.Role == m.Role && r.Address == m.Address && (r.Kind == inventory.Refused || r.Kind == inventory.Replaced) {
 			err = errors.Join(err, l.remove(r.key()))
 		}
 	}

@@ -52,7 +52,12 @@ func TestTroubleOfClone(t *testing.T) {
 	must("", posts(n, CheckInPath, cert, otherAddress, clone))
 	must("", posts(n, CheckInPath, cert, someAddress, original))
 	n.wantTroubles("beside the original", inventory.Clone)
+	must("", posts(n, CheckInPath, cert, someAddress, checkInRequest{IsLast: true, WillReturn: true}))
 	must("", posts(n, CheckInPath, cert, otherAddress, clone))
+	if !n.ledger.isRebooting(identity(cert).ID) {
+		t.Error("the clone has ended the reboot of the original")
+	}
+	must("", posts(n, CheckInPath, cert, someAddress, original))
 	clone.IsLast = true
 	must("", posts(n, CheckInPath, cert, otherAddress, clone))
 	n.wantTroubles("after the clone has stopped")

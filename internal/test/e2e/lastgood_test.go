@@ -112,6 +112,12 @@ func TestAgentRestartsWithATypo(t *testing.T) {
 	const file = "etc/rollcall/register.d/web.yaml"
 	check := []string{"register", "--check-config", "--dir", h.Path("etc/rollcall/register.d")}
 	s.expectExit(t, 0, "valid", check...)
+	must(t, h.Edit(file, "/services/web/", "/services/wbe/"))
+	h.Agent.Reload()
+	s.awaitExit(t, 3, "cannot register /services/wbe/", "status")
+	must(t, h.Edit(file, "/services/wbe/", "/services/web/"))
+	h.Agent.Reload()
+	s.awaitExit(t, 0, "", "status")
 	must(t, h.Edit(file, "key:", "chek_timeout: swordfish\nkey:"))
 	s.expectExit(t, 1, "chek_timeout", check...)
 	h.Agent.Reload()
