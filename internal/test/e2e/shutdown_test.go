@@ -57,8 +57,8 @@ unit script After=app.service 'Type=oneshot\nExecStart=/usr/bin/` + join + `'`},
 	}
 }
 
-// A host keeps its name while it reboots, and frees it when it is switched off. Its reload fails for an invalid file, which keeps no other
-// service from joining.
+// A host keeps its name and its last good settings while it reboots, and frees the name when it is switched off. Its reload fails for an
+// invalid file, which keeps no other service from joining.
 func TestHostUnit(t *testing.T) {
 	runsMachines(t)
 	q := &quickstart{document: &document{t: t}, machines: newMachines(t, 3)}
@@ -75,6 +75,7 @@ func TestHostUnit(t *testing.T) {
 	q.do("vm2", "rm /etc/rollcall/register.d/other.yaml; systemctl reload rollcall-host")
 
 	host := q.machines["vm2"]
+	q.do("vm2", "echo 'chek: 1' >>/etc/rollcall/register.d/web.yaml")
 	host.loses(docBlock{where: "vm2", text: "exec systemctl reboot"})
 	q.wantPrinted(q.do("vm3", join+" --wait 0 2>&1 || true"), "is rebooting")
 	host.press()
