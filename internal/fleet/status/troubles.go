@@ -106,8 +106,8 @@ func (s *Status) serviceAt(prefix string) *snapshot.Service {
 	return s.snap.Services[i]
 }
 
-// addInheritedDrains adds the healthy hosts whose drain is older than their join. That is only a notice unless they have joined from a
-// launch template: whoever joins a machine by hand may want to test it first.
+// addInheritedDrains adds the healthy hosts whose drain is older than their join. That is only a notice unless they have taken another
+// machine's name: an operator may drain a new host in advance.
 func (s *Status) addInheritedDrains() {
 	if len(s.snap.Marks) == 0 {
 		return
@@ -127,7 +127,7 @@ func (s *Status) addInheritedDrains() {
 			m := joined[name]
 			switch {
 			case m == nil || !s.hasInheritedDrain(one, h, m):
-			case m.IsAutoscaled:
+			case m.IsSuccessor:
 				heirs.add(Degraded, h)
 			default:
 				heirs.add(NoBalancer, h)

@@ -56,16 +56,16 @@ func TestInheritedDrain(t *testing.T) {
 	old := drain.Mark{At: now.Add(-time.Hour)}
 	const up = "10.0.0.4:80"
 	for name, c := range map[string]struct {
-		key      registry.Key
-		mark     drain.Mark
-		value    string
-		isStatic bool
-		want     status.Health
-		words    string
+		key     registry.Key
+		mark    drain.Mark
+		value   string
+		isFirst bool
+		want    status.Health
+		words   string
 	}{
 		"of the machine":   {"/_drain/a", old, up, false, status.Degraded, "undrain a --all"},
 		"of the entry":     {"/_drain/services/web/a", old, up, false, status.Degraded, "undrain /services/web/a --all"},
-		"joined by hand":   {"/_drain/a", old, up, true, status.OK, "before the machine joined"},
+		"made in advance":  {"/_drain/a", old, up, true, status.OK, "before the machine joined"},
 		"its own":          {"/_drain/a", drain.Mark{At: now}, up, false, status.OK, ""},
 		"a running deploy": {"/_drain/a", drain.Mark{At: old.At, Turn: now.Add(time.Hour)}, up, false, status.OK, ""},
 		"a departure":      {"/_drain/a", drain.Mark{At: old.At, Deadline: now}, up, false, status.OK, ""},
@@ -73,7 +73,7 @@ func TestInheritedDrain(t *testing.T) {
 	} {
 		var cluster status.Cluster
 		cluster.Machines = []inventory.MachineState{onlineHost("web", "10.0.0.4")}
-		cluster.Machines[0].IsAutoscaled = !c.isStatic
+		cluster.Machines[0].IsSuccessor = !c.isFirst
 		s := statusOfKeys(t, map[registry.Key]string{"/services/web/a": c.value, c.key: c.mark.Value()}, cluster)
 		wantProblem(t, name, s, c.want, c.words)
 	}

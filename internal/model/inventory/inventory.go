@@ -33,6 +33,8 @@ type Machine struct {
 	// IsAutoscaled is true for a host or a load balancer that has joined with a token for a launch template, and for a node that issues
 	// its own certificate.
 	IsAutoscaled bool `json:"autoscaled,omitempty"`
+	// IsSuccessor is true for a host that has joined with the name of a previous one.
+	IsSuccessor bool `json:"successor,omitempty"`
 	// IsForgotten is true for a node that an operator has removed from the members.
 	IsForgotten bool `json:"forgotten,omitempty"`
 	// Sources are the addresses that nodes have seen a host at, while it has them.

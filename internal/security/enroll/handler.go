@@ -237,6 +237,7 @@ func (s *Service) admit(req *joinRequest, from netip.Addr, now time.Time) (*admi
 		Interfaces: known.Interfaces,
 	}
 	a.machine.IsAutoscaled = isForTemplate(a.token)
+	a.machine.IsSuccessor = known.IsSuccessor || s.ledger.isSuccessor(id)
 	noteSource(&a.machine, from)
 	if isKnown {
 		a.machine.Joined = known.Joined

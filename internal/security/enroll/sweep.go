@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/drain"
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
 	"rollcall/registry"
@@ -96,6 +98,9 @@ func (l ledger) isObsolete(m inventory.Machine, now time.Time) bool {
 	if isRevoked && m.Role == pki.Node { // It renews its own certificate, so it can return at any time.
 		return false
 	}
+	if l.isDrained(m) { // The next machine with its name has to know that it inherits the drain.
+		return false
+	}
 	isAutoscaled := m.Role.IsHooks() || l.isAutoscaled(m)
 	if isAutoscaled && !m.Departed.IsZero() && now.Sub(m.Departed) > keepDeparted {
 		return true
@@ -105,6 +110,14 @@ func (l ledger) isObsolete(m inventory.Machine, now time.Time) bool {
 	}
 	isExpected := m.Role != pki.Host && !isAutoscaled && !m.IsForgotten && !isRevoked
 	return !isExpected || now.Sub(m.Expires) > DefaultLifetime
+}
+
+// isDrained reports whether a host, or one of its entries, has a drain mark.
+func (l ledger) isDrained(m inventory.Machine) bool {
+	_, hasOwnMark := l.value(registry.Key(drain.Key(m.Name)))
+	return m.Role == pki.Host && (hasOwnMark || slices.ContainsFunc(m.Services, func(service string) bool {
+		return len(l.listOf(dirs.Drains+ServicesDir.Child(service), m.Name)) > 0
+	}))
 }
 
 // limitRevocation gives the revocation of a machine an end, which only its record knows.

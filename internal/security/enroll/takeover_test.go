@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/pki"
 )
@@ -187,6 +188,7 @@ func TestWhatTheSweepForgets(t *testing.T) {
 	n.goOffline(n.joins(request(n.token(pki.Node, false), "n2", "")))
 	must(n.admin.RevokeMachine(t.Context(), "host/stolen"))
 	must(n.admin.RevokeMachine(t.Context(), "node/n2"))
+	must("", n.ledger.remove(dirs.Drains+EntryKey("web", "stolen"))) // It lasts a week.
 	later := time.Now().Add(5 * DefaultLifetime)
 
 	n.sweepAfter(later, forgetGrace/2)
@@ -201,4 +203,21 @@ func TestWhatTheSweepForgets(t *testing.T) {
 	want("while a late renewal may be valid", 2, 4)
 	n.sweepAfter(later, forgetGrace)
 	want("in the end, the node's", 2, 1)
+}
+
+// The status tells an inherited drain from one that was made for this very machine.
+func TestSuccessorOfDrainedHostIsKnown(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, newCA())
+	token := n.token(pki.Host, true, "web")
+	n.joins(request(token, "online", "web"))
+	must("", n.ledger.put(dirs.Drains+EntryKey("web", "a"), "", 0))
+	for _, want := range []bool{false, true} {
+		cert := n.joins(request(token, "a", "web"))
+		if got := n.ledger.machines("host:a:")[0].IsSuccessor; got != want {
+			t.Errorf("successor: %v, want %v", got, want)
+		}
+		n.meet(cert, "leaves")
+		n.sweepAfter(time.Now().Add(2*DefaultLifetime), forgetGrace)
+	}
 }

@@ -1,6 +1,7 @@
 package enroll_test
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -145,12 +146,23 @@ func newYear(t *testing.T) *year {
 	return y
 }
 
-// RoundTrip reaches the node as an administrator, and adds the node's date.
+var expiration = regexp.MustCompile(`"expiration":"[^"]+"`)
+
+// RoundTrip reaches the node as an administrator, and gives the answer the times of the node's clock.
 func (y *year) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := (&direct.Transport{Handler: y.inside}).RoundTrip(r)
-	if err == nil {
-		resp.Header.Set("Date", y.now().UTC().Format(http.TimeFormat))
+	if err != nil {
+		return nil, err
 	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	body = expiration.ReplaceAllFunc(body, func(field []byte) []byte {
+		const layout = `"expiration":"` + time.RFC3339Nano + `"`
+		at, _ := time.Parse(layout, string(field)) // The node has written it.
+		return at.Add(-clockError).AppendFormat(nil, layout)
+	})
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	resp.Header.Set("Date", y.now().UTC().Format(http.TimeFormat))
 	return resp, err
 }
 
