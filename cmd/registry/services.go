@@ -21,7 +21,8 @@ func newServicesCommand(app *cli) *cobra.Command {
 		Short:      "List services with their health and host counts",
 		Long: `List services with their health, traffic and host counts. A service is a directory that a
 load balancer follows, or that contains IP addresses. Outside /services, addresses without a TTL
-count only if the directory has no other values. For a service's settings, see "registry service".`,
+count only if they outnumber its other values ten to one. For a service's settings, see
+"registry service".`,
 		Example: "  registry services",
 		Args:    listArgs,
 		RunE: flags.withSource(app, func(cmd *cobra.Command, src snapshot.Source, _ []string) error {

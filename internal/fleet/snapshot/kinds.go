@@ -15,11 +15,14 @@ type dirKind int
 const (
 	// serviceDir is followed by a load balancer, is in /services, or has an IP address with a TTL.
 	serviceDir dirKind = iota
-	// staticDir has only IP addresses without a TTL. It is a service too.
+	// staticDir has IP addresses without a TTL, and hardly anything else. It is a service too.
 	staticDir
 	// mixedDir has such an address beside other values, as a database's settings do. It is no service.
 	mixedDir
 )
+
+// hostsPerTypo is how many IP addresses a [staticDir] has at least for each other value.
+const hostsPerTypo = 10
 
 // classify returns the directories that load balancers follow, and outside of those the topmost ones in which some value is an IP address.
 // A DNS name cannot be told from a setting. A [mixedDir] may have services below it.
@@ -46,25 +49,27 @@ func classify(followed, followedBefore []string, files []File) map[string]dirKin
 // kindsByContent returns each directory in which some value is an IP address.
 func kindsByContent(followedBefore []string, files []File) map[string]dirKind {
 	kinds := map[string]dirKind{}
-	var others []string
+	addresses := map[string]int{}
+	others := map[string]int{} // also those in subdirectories
 	for _, f := range files {
 		dir := path.Dir(f.Key)
 		kind, isFound := kinds[dir]
 		switch {
 		case dir == "/" || isFound && kind == serviceDir:
 		case !isIPAddress(f.Value):
-			others = append(others, dir)
+			for ; dir != "/"; dir = path.Dir(dir) {
+				others[dir]++
+			}
 		case f.Left > 0 || f.TTL > 0 || IsAtOrBelow(dir, dirs.Services) || !isFound && isInAny(dir, followedBefore):
 			kinds[dir] = serviceDir
 		default:
 			kinds[dir] = staticDir
+			addresses[dir]++
 		}
 	}
-	for _, dir := range slices.Compact(others) {
-		for ; dir != "/"; dir = path.Dir(dir) {
-			if kinds[dir] == staticDir {
-				kinds[dir] = mixedDir
-			}
+	for dir, n := range addresses {
+		if kinds[dir] == staticDir && n < hostsPerTypo*others[dir] {
+			kinds[dir] = mixedDir
 		}
 	}
 	return kinds
