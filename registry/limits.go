@@ -95,7 +95,7 @@ func (s *state) limitsFor(key Key) Limits {
 	return l
 }
 
-// withReserve leaves no limit as it is. One that overflows becomes negative, which is none either.
+// withReserve raises a limit. 0 stays unlimited, and so does a negative result of an overflow.
 func withReserve[N int | int64](limit, least N) N {
 	if limit == 0 {
 		return 0

@@ -88,7 +88,7 @@ func (f *registerFlags) loadAndSave(log *slog.Logger) ([]agent.Settings, error) 
 // A serviceFile is a valid file of the directory.
 type serviceFile struct {
 	agent.Settings
-	// engine is the address of Docker, if the settings are those of all its containers.
+	// engine is the address of Docker. If it is set, the settings apply to all containers.
 	engine string
 	text   []byte
 }

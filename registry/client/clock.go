@@ -9,7 +9,7 @@ import (
 // clockTolerance is how far this machine's clock may be from a node's, and still counts as right. The header Date has whole seconds.
 const clockTolerance = 2 * time.Second
 
-// A clock is that of the nodes. Between two answers it follows the monotonic clock, so setting this machine's date does not move it.
+// A clock tracks the nodes' time. Between two answers it follows the monotonic clock, so setting this machine's date does not move it.
 type clock struct {
 	latest atomic.Pointer[reading]
 }

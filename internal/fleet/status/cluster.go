@@ -68,7 +68,8 @@ func (s *Status) addNode(n *Node) {
 			"Stop it and wipe its disk. If you cannot, rotate the gossip key without it; see docs/cluster.md#a-revoked-node-runs.")
 	}
 	for _, warning := range n.Readiness.Warnings {
-		switch kind, _, _ := strings.Cut(warning, ":"); kind {
+		kind, _, _ := strings.Cut(warning, ":")
+		switch kind {
 		case "members": // A missing node is listed once.
 		case "ca":
 			add(Degraded, ": "+warning, "Renew it before then, or no machine can reach the nodes. See docs/tls.md#renew-the-ca.")

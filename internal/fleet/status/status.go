@@ -89,7 +89,7 @@ func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 	s.addServiceSettings()
 	s.addJoined(c.Machines, c.Tokens)
 	s.addTroubles()
-	s.addNamesakes()
+	s.addDuplicateNames()
 	s.addInheritedDrains()
 	s.addOffNodes()
 	s.addOffBalancers()

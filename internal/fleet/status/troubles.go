@@ -64,8 +64,8 @@ func describeTrouble(t inventory.Trouble) (what, action string) {
 	return "", ""
 }
 
-// addNamesakes adds the hosts that run with the same name. A drain or a revocation of that name hits them all.
-func (s *Status) addNamesakes() {
+// addDuplicateNames adds the hosts that run with the same name. A drain or a revocation of that name hits them all.
+func (s *Status) addDuplicateNames() {
 	var addresses groups[string, string]
 	for i := range s.joined.Machines {
 		m := &s.joined.Machines[i]
@@ -74,9 +74,10 @@ func (s *Status) addNamesakes() {
 		}
 	}
 	for name, all := range addresses.all {
-		if slices.Sort(all); len(slices.Compact(all)) > 1 {
+		distinct := slices.Compact(slices.Sorted(slices.Values(all)))
+		if len(distinct) > 1 {
 			s.add(Problem{
-				Severity: Degraded, Kind: OfMachine, Text: "Several hosts are named " + name + ": " + Some(all),
+				Severity: Degraded, Kind: OfMachine, Text: "Several hosts are named " + name + ": " + Some(distinct),
 				Action: "Give all but one another name. See docs/troubleshooting.md#rename-a-host.",
 			})
 		}
@@ -120,7 +121,7 @@ func (s *Status) addInheritedDrains() {
 		}
 	}
 	for _, one := range s.snap.Services {
-		var heirs groups[Health, *hoststate.Summary]
+		var drained groups[Health, *hoststate.Summary]
 		for i := range one.Hosts {
 			h := &one.Hosts[i]
 			name, _, _ := strings.Cut(h.Name, hoststate.ContainerSeparator)
@@ -128,13 +129,13 @@ func (s *Status) addInheritedDrains() {
 			switch {
 			case m == nil || !s.hasInheritedDrain(one, h, m):
 			case m.IsSuccessor:
-				heirs.add(Degraded, h)
+				drained.add(Degraded, h)
 			default:
-				heirs.add(NoBalancer, h)
+				drained.add(NoBalancer, h)
 			}
 		}
-		for severity, hosts := range heirs.all {
-			s.add(s.ofHeirs(one, hosts, severity))
+		for severity, hosts := range drained.all {
+			s.add(s.ofInheritedDrains(one, hosts, severity))
 		}
 	}
 }
@@ -150,10 +151,11 @@ func (s *Status) hasInheritedDrain(one *snapshot.Service, h *hoststate.Summary, 
 	return mark.IsOrder() && isOlder && !isRunningDeploy
 }
 
-func (s *Status) ofHeirs(one *snapshot.Service, hosts []*hoststate.Summary, severity Health) Problem {
+func (s *Status) ofInheritedDrains(one *snapshot.Service, hosts []*hoststate.Summary, severity Health) Problem {
 	first := hosts[0]
 	target := one.Key(first.Name)
-	if _, hasOwnMark := s.snap.Marks.Find(target, s.snap.At); !hasOwnMark {
+	_, hasOwnMark := s.snap.Marks.Find(target, s.snap.At)
+	if !hasOwnMark {
 		target = first.Machine
 	}
 	const action = `Run "registry undrain %s --all", or drain it again if it should stay out of service.`

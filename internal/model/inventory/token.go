@@ -96,7 +96,7 @@ func indexSuccessors(tokens []Token) successorIndex {
 
 func (index successorIndex) add(p purpose, t Token) { index[p] = append(index[p], t) }
 
-// candidates returns tokens that include a successor of t if it has one. They are those of its rarest service.
+// candidates returns the tokens for the rarest service of t. A successor covers all its services, so it is among them.
 func (index successorIndex) candidates(t Token) []Token {
 	fewest := index[t.purposeFor()]
 	for i, service := range t.Services {

@@ -21,7 +21,7 @@ import (
 // awaitKey waits while another machine keeps the service's key alive. It returns false if ctx ends before.
 func (s *Service) awaitKey(ctx, patience context.Context) bool {
 	var told time.Time
-	var other twin
+	var other keyHolder
 	defer s.host.troubles.set(inventory.Clone, s.Key, "")
 	for pause := time.Duration(0); ; sleep.For(ctx, pause) {
 		asking, cancel := context.WithTimeout(patience, dialTimeout)

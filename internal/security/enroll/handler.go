@@ -108,7 +108,7 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	return answer, nil
 }
 
-// checkInClone notes only the troubles of a machine that waits for the entry of its twin. All other records are the twin's.
+// checkInClone notes only the troubles of a machine that waits for its entry. All other records belong to the machine that has it.
 func (s *Service) checkInClone(cert *x509.Certificate, req checkInRequest, from netip.Addr) (*Answer, error) {
 	answer, _, err := s.renew(cert, time.Now())
 	if err == nil {

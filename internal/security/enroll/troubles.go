@@ -57,7 +57,7 @@ func Report(ctx context.Context, files client.TLSFiles, agent string, kind inven
 	return err
 }
 
-// noteTroubles records those of an agent's check-in, and ends those that it no longer has. The next check-in repairs a failure.
+// noteTroubles records the troubles in an agent's check-in, and ends those that it no longer has. The next check-in repairs a failure.
 func (s *Service) noteTroubles(id pki.Identity, req checkInRequest, from netip.Addr) {
 	if id.Role != pki.Host {
 		return

@@ -32,7 +32,7 @@ const (
 
 // A Budget is what may be stored.
 type Budget struct {
-	// Bytes are those of the keys and values.
+	// Bytes is the total size of the keys and values.
 	Bytes int64
 	// Keys include those that were removed within the last day, because the store remembers them for that long.
 	Keys int
@@ -70,7 +70,7 @@ type usage struct {
 }
 
 type item struct {
-	// size is that of the key and the largest value since the latest recount: a write of a smaller one may have failed.
+	// size counts the key and its value. Only a recount lowers it, because the write of a smaller value may fail.
 	size   int64
 	seenAt time.Time // when it was last known to exist
 }

@@ -108,7 +108,7 @@ func (n *Node) admitKeysRequest(w http.ResponseWriter, r *http.Request, authoriz
 	return true
 }
 
-// writeSiteKeys answers with one result for each key of the form. It sends each at once, because a short key can name a large certificate.
+// writeSiteKeys answers with one result for each key of the form. It streams the results, because a short key can name a large certificate.
 func writeSiteKeys(w http.ResponseWriter, r *http.Request, convert func(key string) (client.SiteKey, error)) {
 	keys := r.PostForm["key"]
 	if countRepeats(keys) > maxRepeats {

@@ -8,7 +8,7 @@ var monthsMutants = []mutant{
 	{"months: departed machines stay listed", "internal/security/enroll/sweep.go", "now.Sub(m.Departed) > keepDeparted", "false"},
 	{"months: commands use their own clock", "registry/client/clock.go", "if r == nil {", "if r == nil || true {"},
 	{"months: an inherited drain is not reported", "internal/fleet/status/status.go", "s.addInheritedDrains()", ""},
-	{"months: a clone takes over at once", "internal/register/agent/rival.go", "!isTaken && other.mayReturn(ctx, s)", "false"},
+	{"months: a clone does not wait", "internal/register/agent/rival.go", "!isTaken && other.mayReturn(ctx, s)", "false"},
 	{"months: the port check is accepted", "internal/register/agent/check.go", "knock.NewDialer().DialContext",
 		"(&net.Dialer{Timeout: knock.NewDialer().Timeout}).DialContext"},
 	{"months: budgets do not shrink", "internal/security/quota/quota.go", "!a.NeverShrinks", "false"},
