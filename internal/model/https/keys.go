@@ -27,6 +27,8 @@ const (
 	AccountKey = dirs.HTTPS + "/account"
 	// ThumbprintKey is the public part of each answer to a challenge. Nodes write it.
 	ThumbprintKey = dirs.HTTPS + "/thumbprint"
+	// AccountURLKey has an [AccountURL]. Nodes write it.
+	AccountURLKey = dirs.HTTPS + "/account-url"
 
 	// IssuedDir has a [Certificate] from the CA for each name, or [Removed].
 	IssuedDir = dirs.HTTPS + "/certs"

@@ -40,14 +40,15 @@ type Order struct {
 	History History `json:"history,omitzero"`
 }
 
-// A History is what nodes remember of a name's attempts at one CA, to stay within its limits.
+// A History is what nodes remember of a name's attempts at one CA, for their back-off.
 type History struct {
 	// For is the ID of the certificate that the name had at the time.
 	For string `json:"for,omitempty"`
 	// Failures counts the attempts since the last success. One that has not ended counts too.
 	Failures int `json:"failures,omitempty"`
-	// Failed and Issued are the Unix times of the latest failures and certificates, the latest first.
-	Failed [5]int64 `json:"failed,omitzero"`
+	// Since is when the first of them began.
+	Since time.Time `json:"since,omitzero"`
+	// Issued has the Unix times of the latest certificates, the latest first.
 	Issued [5]int64 `json:"issued,omitzero"`
 	// Obstacle is the kind of the order's error, unless that is the CA's answer to an attempt.
 	Obstacle string `json:"obstacle,omitempty"`
@@ -58,3 +59,17 @@ type History struct {
 
 // Text returns the value for the registry.
 func (o Order) Text() string { return text.MustJSON("certificate order", o) }
+
+// KeepsFailing reports whether only "registry https renew" or "add" should skip the back-off. A program may repeat "registry route set"
+// for ever, and Let's Encrypt pauses a name after about a thousand failures in a row.
+func (o Order) KeepsFailing() bool { return o.History.Failures >= 100 }
+
+// An AccountURL is the URL that a CA has given to the account with some key.
+type AccountURL struct {
+	CA         string `json:"ca"`
+	Thumbprint string `json:"thumbprint"`
+	URL        string `json:"url"`
+}
+
+// Text returns the value for the registry.
+func (a AccountURL) Text() string { return text.MustJSON("ACME account", a) }

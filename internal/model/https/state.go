@@ -13,6 +13,8 @@ import (
 type State struct {
 	IsEnabled                                bool
 	Email, CA, ScriptCA, Account, Thumbprint string
+	// AccountURL is empty until a node has found the present account at the present CA.
+	AccountURL string
 
 	Issued, Uploaded map[Name]Stored
 	Modes            map[Name]Mode
@@ -43,6 +45,11 @@ func NewState(values map[string]string, previous *State) *State {
 	}
 	if IsThumbprint(get(ThumbprintKey)) {
 		s.Thumbprint = get(ThumbprintKey)
+	}
+	var account AccountURL
+	_ = json.Unmarshal([]byte(get(AccountURLKey)), &account) // An invalid value is for no CA.
+	if account.CA == s.CA && account.Thumbprint == s.Thumbprint {
+		s.AccountURL = account.URL
 	}
 	previous = cmp.Or(previous, &State{})
 	for key := range values {

@@ -17,9 +17,11 @@ import (
 
 // A Listing is what the registry and the load balancers have about HTTPS. It has no key material.
 type Listing struct {
-	IsEnabled bool       `json:"enabled"`
-	Email     string     `json:"email,omitempty"`
-	CA        string     `json:"ca,omitempty"`
+	IsEnabled bool   `json:"enabled"`
+	Email     string `json:"email,omitempty"`
+	CA        string `json:"ca,omitempty"`
+	// Account is the URL of the ACME account, which a CAA record may name.
+	Account   string     `json:"account,omitempty"`
 	Sites     []Site     `json:"sites"`
 	Balancers []Balancer `json:"balancers"`
 }
@@ -50,7 +52,7 @@ func List(ctx context.Context, src snapshot.Source) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
-	l := Listing{IsEnabled: v.IsEnabled, Email: v.Email, CA: v.CA, Sites: []Site{}, Balancers: v.balancers()}
+	l := Listing{IsEnabled: v.IsEnabled, Email: v.Email, CA: v.CA, Account: v.AccountURL, Sites: []Site{}, Balancers: v.balancers()}
 	for _, s := range v.sites {
 		isOnlyMarker := s.Wanted.Certificate == nil && len(s.Wanted.Routes) == 0 && !s.Wanted.IsAdded && s.Error == ""
 		if !isOnlyMarker {
@@ -102,7 +104,11 @@ func PrintListing(w io.Writer, l Listing) error {
 	if err := text.PrintTable(w, rows); err != nil {
 		return err
 	}
-	lines := append([]string{"", l.summary()}, found.lines()...)
+	lines := []string{"", l.summary()}
+	if l.Account != "" {
+		lines = append(lines, "The ACME account, for accounturi in a CAA record, is "+l.Account)
+	}
+	lines = append(lines, found.lines()...)
 	for _, b := range l.Balancers {
 		lines = append(lines, b.notes()...)
 	}

@@ -89,7 +89,7 @@ func (o Operator) AfterRoute(ctx context.Context, c RouteChange, deadline time.T
 	}
 	if err := o.await(ctx, v, []goal{{name: s.Name}}, max(noteTimeout, time.Until(deadline))); err != nil {
 		const format = "%w\nThe route stays. To try again: %s"
-		return fmt.Errorf(format, err, o.routeCommand(c, s.Wanted.Mode))
+		return fmt.Errorf(format, err, o.retryCommand(v, c))
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (o Operator) retry(ctx context.Context, v view, c RouteChange) bool {
 	s := v.site(c.domain()).Wanted
 	order, wasOrdered := v.Orders[s.Name]
 	hasOwnOrder := c.isNew() && !wasOrdered || order.Started.After(c.Began) && order.Started.Before(v.now)
-	if c.movesTraffic() || !s.IsManaged || v.isValid(s.Certificate) || hasOwnOrder {
+	if c.movesTraffic() || !s.IsManaged || v.isValid(s.Certificate) || hasOwnOrder || order.KeepsFailing() {
 		return false
 	}
 	err := o.write(ctx, request(s.Name, ""))
@@ -155,12 +155,16 @@ func (o Operator) warnOfSite(v view, c RouteChange, isRetried bool) {
 	if isRetried && s.State != status.SiteFailed {
 		o.Printf("  the nodes were asked to try again")
 	}
-	o.Printf("  To wait for HTTPS: %s", o.routeCommand(c, s.Wanted.Mode))
+	o.Printf("  To wait for HTTPS: %s", o.retryCommand(v, c))
 }
 
-func (o Operator) routeCommand(c RouteChange, mode https.Mode) string {
+// retryCommand returns a command that has the nodes order immediately, and waits for HTTPS.
+func (o Operator) retryCommand(v view, c RouteChange) string {
+	if v.Orders[c.domain()].KeepsFailing() {
+		return o.waitingCommand("https", "renew", string(c.domain()))
+	}
 	args := append([]string{"route", "set", string(c.Name)}, strings.Fields(c.Target.String())...)
-	return o.waitingCommand(append(args, "--https="+string(mode))...)
+	return o.waitingCommand(append(args, "--https="+string(v.ModeOf(c.domain())))...)
 }
 
 // AfterRouteRemoval says what becomes of a domain's certificate without its last route.

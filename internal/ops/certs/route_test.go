@@ -37,6 +37,22 @@ func TestRollbackNeverDependsOnCA(t *testing.T) {
 	})
 }
 
+func TestRepeatedRouteSetSparesANameThatKeepsFailing(t *testing.T) {
+	t.Parallel()
+	inCluster(t, "100 failures", func(c *cluster) {
+		c.enable()
+		c.addRoute()
+		c.fail(true)
+		order := c.state().Orders[shop]
+		order.History.Failures = 100
+		c.set(shop.Key(https.OrdersDir), order.Text())
+		c.run("route shop.example.com blue on --wait", 5, "https renew shop.example.com")
+		c.wantWritten("modes/shop.example.com /_routes/shop.example.com")
+		c.run("renew shop.example.com", 0, "")
+		c.wantWritten("requests/shop.example.com")
+	})
+}
+
 func TestRouteMode(t *testing.T) {
 	t.Parallel()
 	inCluster(t, "is stored first", func(c *cluster) {

@@ -1,36 +1,46 @@
 package issuer
 
 import (
-	"cmp"
 	"context"
 	"crypto"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/internal/model/https"
 )
 
-// An authority is an ACME server at any URL.
-type authority interface {
-	logIn(ctx context.Context, url, email string, key crypto.Signer) (acme.Account, error)
-	obtain(ctx context.Context, url string, a application) ([]*x509.Certificate, error)
-	advise(ctx context.Context, url string, leaf *x509.Certificate) (advice, error)
+const (
+	// Polls are a quarter of the time so far apart, within these bounds, unless the CA asks for more.
+	minPollInterval = 250 * time.Millisecond
+	maxPollInterval = 5 * time.Second
+	// fetchRetryTime is how long errors are retried after the CA may have signed. Another node takes over soon afterwards.
+	fetchRetryTime = 20 * time.Second
+)
+
+// errNotFetched marks an error after which the CA may count a certificate.
+var errNotFetched = errors.New("failed to fetch the certificate")
+
+// An acmeClient talks to the ACME server (RFC 8555) at any directory URL.
+type acmeClient interface {
+	// account creates the key's account, or finds it.
+	account(ctx context.Context, url, email string, key crypto.Signer) (acme.Account, error)
+	// order takes a new order through all of its steps, and returns the chain.
+	order(ctx context.Context, url string, p orderParams) ([]*x509.Certificate, error)
+	renewalInfo(ctx context.Context, url string, leaf *x509.Certificate) (advice, error)
 	// now is the time at the CA, as far as it is known.
 	now() time.Time
 }
 
-// An application asks for one certificate.
-type application struct {
+// orderParams describe one certificate.
+type orderParams struct {
 	account  acme.Account
 	name     https.Name
 	key      crypto.Signer
@@ -39,58 +49,180 @@ type application struct {
 	approve func(context.Context) error
 }
 
-// CSR implements [acmez.CSRSource].
-func (a application) CSR(ctx context.Context, _ []acme.Identifier) (*x509.CertificateRequest, error) {
-	if err := a.approve(ctx); err != nil {
-		return nil, err
-	}
-	return acmez.NewCSR(a.key, []string{string(a.name)})
-}
-
-// emptySolver has nothing to do, because the load balancers answer any challenge for a managed name.
-type emptySolver struct{}
-
-func (emptySolver) Present(context.Context, acme.Challenge) error { return nil }
-func (emptySolver) CleanUp(context.Context, acme.Challenge) error { return nil }
-
-// logIn creates the account, or finds it.
-func (r *remote) logIn(ctx context.Context, url, email string, key crypto.Signer) (acme.Account, error) {
+func (r *remote) account(ctx context.Context, url, email string, key crypto.Signer) (acme.Account, error) {
 	r.reconnect()
 	c := r.newCall(url)
 	contact := "mailto:" + email
 	account, err := c.client.NewAccount(ctx, acme.Account{Contact: []string{contact}, TermsOfServiceAgreed: true, PrivateKey: key})
-	if err == nil && len(account.Contact) > 0 && !slices.Contains(account.Contact, contact) { // Let's Encrypt stores no contacts.
+	if err != nil {
+		return account, c.cause(err)
+	}
+	if len(account.Contact) > 0 && !slices.Contains(account.Contact, contact) { // Let's Encrypt stores no contacts.
 		update := acme.Account{Contact: []string{contact}, PrivateKey: key, Location: account.Location}
 		_, _ = c.client.UpdateAccount(ctx, update) // An outdated contact must not stop renewals.
 	}
-	return account, c.withPause(err)
+	return account, nil
 }
 
-func (r *remote) obtain(ctx context.Context, url string, a application) ([]*x509.Certificate, error) {
+func (r *remote) order(ctx context.Context, url string, p orderParams) ([]*x509.Certificate, error) {
 	c := r.newCall(url)
-	client := acmez.Client{Client: c.client, ChallengeSolvers: map[string]acmez.Solver{acme.ChallengeTypeHTTP01: emptySolver{}}}
-	order := acmez.OrderParameters{Account: a.account, Identifiers: []acme.Identifier{{Type: "dns", Value: string(a.name)}}, CSR: a}
-	directory, err := client.GetDirectory(ctx)
+	order, err := c.newOrder(ctx, p)
 	if err != nil {
-		return nil, c.withPause(err)
+		return nil, err
 	}
-	if directory.RenewalInfo != "" {
-		order.Replaces = a.replaces
+	for _, authorization := range order.Authorizations {
+		if err := c.authorize(ctx, p.account, authorization); err != nil {
+			return nil, err
+		}
 	}
-	chains, err := client.ObtainCertificate(ctx, order)
-	if order.Replaces != nil && isOrderRefused(err) && c.pause == 0 { // The previous certificate may be from another account.
-		order.Replaces = nil
-		chains, err = client.ObtainCertificate(ctx, order)
+	if err := p.approve(ctx); err != nil {
+		return nil, err
 	}
+	order, err = c.finalize(ctx, p, order)
 	if err != nil {
-		return nil, c.withPause(err)
+		return nil, err
+	}
+	chain, err := c.download(ctx, p.account, order.Certificate)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotFetched, err)
+	}
+	return chain, nil
+}
+
+func (c *call) newOrder(ctx context.Context, p orderParams) (acme.Order, error) {
+	directory, err := c.client.GetDirectory(ctx)
+	if err != nil {
+		return acme.Order{}, c.cause(err)
+	}
+	request := acme.Order{Identifiers: []acme.Identifier{{Type: "dns", Value: string(p.name)}}}
+	if p.replaces != nil && directory.RenewalInfo != "" {
+		request.Replaces, _ = acme.ARIUniqueIdentifier(p.replaces) // The order is valid without it.
+	}
+	order, err := c.client.NewOrder(ctx, p.account, request)
+	problem, isProblem := errors.AsType[caError](c.cause(err))
+	if isProblem && request.Replaces != "" && !problem.asksToWait() { // The previous certificate may be from another account.
+		request.Replaces = ""
+		order, err = c.client.NewOrder(ctx, p.account, request)
+	}
+	return order, c.cause(err)
+}
+
+// authorize returns when an authorization is valid. The load balancers answer any challenge for a managed name, so it provisions nothing.
+func (c *call) authorize(ctx context.Context, account acme.Account, url string) error {
+	began := time.Now()
+	hasResponded := false
+	for {
+		authorization, err := c.client.GetAuthorization(ctx, account, url)
+		if err != nil || authorization.Status == acme.StatusValid {
+			return c.cause(err)
+		}
+		challenge, err := httpChallenge(authorization)
+		if err != nil {
+			if authorization.Status == acme.StatusPending { // The next order would get it again, with this error.
+				_, _ = c.client.DeactivateAuthorization(ctx, account, url)
+			}
+			return err
+		}
+		if challenge.Status == acme.StatusPending && !hasResponded {
+			hasResponded = true
+			if _, err := c.client.InitiateChallenge(ctx, account, challenge); err != nil {
+				return c.cause(err)
+			}
+		}
+		if !c.awaitPoll(ctx, began) {
+			return ctx.Err()
+		}
+	}
+}
+
+// httpChallenge returns the http-01 challenge of an authorization, or why it has failed. A challenge with an error may stay pending
+// (RFC 8555, section 8.2), as it does at step-ca.
+func httpChallenge(a acme.Authorization) (acme.Challenge, error) {
+	failed := slices.IndexFunc(a.Challenges, func(c acme.Challenge) bool { return c.Error != nil })
+	i := slices.IndexFunc(a.Challenges, func(c acme.Challenge) bool { return c.Type == acme.ChallengeTypeHTTP01 })
+	switch {
+	case failed >= 0:
+		return acme.Challenge{}, caError{Problem: *a.Challenges[failed].Error, isValidation: true}
+	case a.Status != acme.StatusPending:
+		return acme.Challenge{}, fmt.Errorf("the CA has set the authorization to %q, and gives no reason", a.Status)
+	case i < 0:
+		return acme.Challenge{}, errors.New("the CA offers no http-01 challenge for the name")
+	}
+	return a.Challenges[i], nil
+}
+
+// finalize returns the valid order. After an error, only the order's status tells whether the CA has signed.
+func (c *call) finalize(ctx context.Context, p orderParams, order acme.Order) (acme.Order, error) {
+	csr, err := acmez.NewCSR(p.key, []string{string(p.name)})
+	if err != nil {
+		return order, err
+	}
+	order, err = c.client.FinalizeOrder(ctx, p.account, order, csr.Raw)
+	if err == nil {
+		return order, nil
+	}
+	err = c.cause(err)
+	problem, _ := errors.AsType[caError](err)
+	if problem.asksToWait() && order.Status != acme.StatusProcessing {
+		return order, err
+	}
+	order, unknown := c.awaitOrder(ctx, p.account, order)
+	switch {
+	case unknown != nil:
+		return order, fmt.Errorf("%w: %w", errNotFetched, unknown)
+	case order.Status == acme.StatusValid:
+		return order, nil
+	case order.Error != nil && problem.Status == 0:
+		return order, caError{Problem: *order.Error}
+	case order.Status == acme.StatusInvalid && problem.Status == 0:
+		return order, errors.New("the CA has made the order invalid, and gives no reason")
+	}
+	return order, err
+}
+
+// awaitOrder polls an order while the CA is processing it.
+func (c *call) awaitOrder(ctx context.Context, account acme.Account, order acme.Order) (acme.Order, error) {
+	err := c.retry(ctx, func() error {
+		var err error
+		order, err = c.client.GetOrder(ctx, account, order)
+		if err == nil && order.Status == acme.StatusProcessing {
+			return errors.New("the CA is still processing the order")
+		}
+		return c.cause(err)
+	})
+	return order, err
+}
+
+func (c *call) download(ctx context.Context, account acme.Account, url string) ([]*x509.Certificate, error) {
+	var chains []acme.Certificate
+	err := c.retry(ctx, func() error {
+		var err error
+		chains, err = c.client.GetCertificateChain(ctx, account, url)
+		return c.cause(err)
+	})
+	if err != nil {
+		return nil, err
 	}
 	return parseChain(chains[0].ChainPEM)
 }
 
-func isOrderRefused(err error) bool {
-	problem, ok := errors.AsType[acme.Problem](err)
-	return ok && problem.Type != acme.ProblemTypeRateLimited && strings.HasPrefix(err.Error(), "creating new order")
+// retry repeats a request until it succeeds, for at most fetchRetryTime. It returns the last error.
+func (c *call) retry(ctx context.Context, request func() error) error {
+	began := time.Now()
+	waiting, cancel := context.WithTimeout(ctx, fetchRetryTime)
+	defer cancel()
+	for {
+		err := request()
+		if err == nil || !c.awaitPoll(waiting, began) {
+			return err
+		}
+	}
+}
+
+// awaitPoll sleeps until the next poll, and reports whether the context allows one.
+func (c *call) awaitPoll(ctx context.Context, began time.Time) bool {
+	interval := min(max(time.Since(began)/4, minPollInterval), maxPollInterval)
+	return sleep.For(ctx, max(interval, c.retryAt.Sub(c.remote.now())))
 }
 
 func parseChain(text []byte) ([]*x509.Certificate, error) {
@@ -102,39 +234,4 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 		return nil, errors.New("the CA's answer has no certificate")
 	}
 	return x509.ParseCertificates(der)
-}
-
-// advise sends the request itself, because the ACME client rejects a window of one second, by which a CA may announce a revocation.
-func (r *remote) advise(ctx context.Context, url string, leaf *x509.Certificate) (advice, error) {
-	c := r.newCall(url)
-	directory, err := c.client.GetDirectory(ctx)
-	if err != nil {
-		return advice{}, c.withPause(err)
-	}
-	id, err := acme.ARIUniqueIdentifier(leaf)
-	if err != nil || directory.RenewalInfo == "" {
-		return advice{}, cmp.Or(err, acme.ErrUnsupported)
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+id, nil)
-	if err != nil {
-		return advice{}, err
-	}
-	request.Header.Set("User-Agent", c.client.UserAgent)
-	response, err := c.client.HTTPClient.Do(request)
-	if err != nil {
-		return advice{}, err
-	}
-	defer response.Body.Close()
-	given, err := parseAdvice(response, r.now())
-	return given, c.withPause(err)
-}
-
-func parseAdvice(response *http.Response, now time.Time) (advice, error) {
-	var info acme.RenewalInfo
-	err := json.NewDecoder(response.Body).Decode(&info)
-	window := info.SuggestedWindow
-	if err != nil || !info.HasWindow() || !window.End.After(window.Start) {
-		return advice{}, fmt.Errorf("the answer (%s) has no valid window", response.Status)
-	}
-	return advice{window.Start, window.End, now, parsePause(response.Header.Get("Retry-After"), now)}, nil
 }

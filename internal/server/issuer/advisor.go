@@ -13,7 +13,7 @@ import (
 
 // An advisor asks the CA for the renewal windows (ARI) of certificates, one at a time.
 type advisor struct {
-	ca  authority
+	ca  acmeClient
 	log *slog.Logger
 	// added wakes the advisor, and changed the issuer.
 	added, changed signal
@@ -60,8 +60,8 @@ func (a *advisor) run(ctx context.Context) {
 			continue
 		}
 		err := a.ask(ctx, t)
-		if pause, ok := errors.AsType[pauseError](err); ok {
-			sleep.For(ctx, min(pause.wait, day))
+		if problem, _ := errors.AsType[caError](err); problem.asksToWait() {
+			sleep.For(ctx, min(problem.retryAt.Sub(a.ca.now()), day))
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (a *advisor) first() *tracked {
 func (a *advisor) ask(ctx context.Context, t *tracked) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	given, err := a.ca.advise(ctx, t.ca, t.leaf)
+	given, err := a.ca.renewalInfo(ctx, t.ca, t.leaf)
 	now := a.ca.now()
 
 	a.mu.Lock()

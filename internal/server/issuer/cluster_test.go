@@ -64,7 +64,7 @@ func (c *cluster) options(node string) Options {
 	}
 }
 
-func (c *cluster) start(node string, ca authority) (stop func()) {
+func (c *cluster) start(node string, ca acmeClient) (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var group sync.WaitGroup
 	group.Go(func() { newIssuer(c.options(node), ca, c.trusted).run(ctx) })

@@ -132,16 +132,34 @@ func (i *issuer) logIn(ctx context.Context, v *view) {
 		defer i.isLoggingIn.Store(false)
 		bounded, cancel := context.WithTimeout(ctx, loginTimeout)
 		defer cancel()
-		account, err := i.ca.logIn(bounded, v.CA, v.Email, v.account.Key)
+		account, err := i.ca.account(bounded, v.CA, v.Email, v.account.Key)
 		if ctx.Err() != nil {
 			return
 		}
-		why := explain(err, i.Name, i.ca.now())
+		why := explain(err, i.Name)
 		previous := i.session.Swap(&session{v.identity(), time.Now(), account, why})
-		if err != nil && why.cause != previous.failure.cause {
+		if err != nil && cmp.Or(why.cause, why.words) != cmp.Or(previous.failure.cause, previous.failure.words) {
 			i.Log.Warn("failed to log in to the CA", "ca", v.CA, "error", why.words, "cause", why.cause)
 		}
+		if err == nil && account.Location != v.AccountURL {
+			i.storeAccountURL(v, account.Location)
+		}
 	})
+}
+
+// findAccount has one node log in while the account's URL is unknown, because a CAA record may need it before the first order.
+func (i *issuer) findAccount(ctx context.Context, v *view) {
+	s := i.session.Load()
+	hasTried := s.identity == v.identity() && (time.Since(s.ended) < time.Hour || v.now.Before(s.failure.retryAt))
+	if v.IsEnabled && v.CanOrder() && v.AccountURL == "" && !hasTried && ranked("", i.Name, v.alive, nil)[0] == i.Name {
+		i.logIn(ctx, v)
+	}
+}
+
+func (i *issuer) storeAccountURL(v *view, url string) {
+	_, index := i.get(https.AccountURLKey)
+	account := https.AccountURL{CA: v.CA, Thumbprint: v.thumbprint, URL: url}
+	_ = i.swap(https.AccountURLKey, index, account.Text()) // The next login tries again.
 }
 
 // hasRoom reports whether another attempt can begin. If not, it asks for a pass when one may.

@@ -2,9 +2,9 @@
 //
 // For each name the live nodes take turns, in the order of a hash. A node whose turn has come logs in to the CA, stores its attempt, and
 // orders. The others see the attempt, and wait for its outcome. A node that cannot reach the CA never gets that far, so it delays the next
-// one by one turn. The stored order has the history that keeps all nodes within the CA's limits, and its times are the CA's.
+// one by one turn. The stored order has the back-off and the CA's Retry-After for all nodes, and its times are the CA's.
 //
-// The schedule is pure: see [facts.next], with due.go, limits.go and record.go.
+// The schedule is pure: see [facts.next], with due.go, backoff.go and record.go.
 package issuer
 
 import (
@@ -50,7 +50,7 @@ type Options struct {
 
 type issuer struct {
 	Options
-	ca           authority
+	ca           acmeClient
 	roots        func() *x509.CertPool
 	advisor      *advisor
 	view         atomic.Pointer[view]
@@ -70,10 +70,10 @@ type issuer struct {
 
 // Run works until the context ends.
 func Run(ctx context.Context, o Options) {
-	newIssuer(o, &remote{roots: sitekeys.SystemRoots}, sitekeys.SystemRoots).run(ctx)
+	newIssuer(o, newRemote(sitekeys.SystemRoots), sitekeys.SystemRoots).run(ctx)
 }
 
-func newIssuer(o Options, ca authority, roots func() *x509.CertPool) *issuer {
+func newIssuer(o Options, ca acmeClient, roots func() *x509.CertPool) *issuer {
 	i := &issuer{
 		Options: o, ca: ca, roots: roots, changed: make(signal, 1), storeWarning: rate.Sometimes{Interval: time.Minute},
 		followed: map[string]bool{}, jobs: map[https.Name]*job{},
@@ -123,6 +123,7 @@ func (i *issuer) pass(ctx context.Context) {
 	}
 	i.confirm(v)
 	i.dispatch(ctx, v)
+	i.findAccount(ctx, v)
 	i.cleanUp(v)
 }
 

@@ -26,6 +26,7 @@ import (
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/security/sitekeys"
+	"rollcall/internal/test/testca"
 	"rollcall/registry"
 )
 
@@ -41,15 +42,15 @@ type fakeCA struct {
 
 func (*fakeCA) now() time.Time { return time.Now().UTC() }
 
-func (*fakeCA) logIn(context.Context, string, string, crypto.Signer) (acme.Account, error) {
+func (*fakeCA) account(context.Context, string, string, crypto.Signer) (acme.Account, error) {
 	return acme.Account{}, nil
 }
 
-func (*fakeCA) advise(context.Context, string, *x509.Certificate) (advice, error) {
+func (*fakeCA) renewalInfo(context.Context, string, *x509.Certificate) (advice, error) {
 	return advice{}, acme.ErrUnsupported
 }
 
-func (f *fakeCA) obtain(ctx context.Context, url string, a application) ([]*x509.Certificate, error) {
+func (f *fakeCA) order(ctx context.Context, url string, a orderParams) ([]*x509.Certificate, error) {
 	f.orders.Add(1)
 	time.Sleep(time.Second / 2)
 	if f.validate != nil {
@@ -76,12 +77,12 @@ type (
 	hanging struct{ *fakeCA }
 )
 
-func (offline) logIn(ctx context.Context, _, _ string, _ crypto.Signer) (acme.Account, error) {
+func (offline) account(ctx context.Context, _, _ string, _ crypto.Signer) (acme.Account, error) {
 	<-ctx.Done()
-	return acme.Account{}, ctx.Err()
+	return acme.Account{}, errNoResponse
 }
 
-func (hanging) obtain(ctx context.Context, _ string, _ application) ([]*x509.Certificate, error) {
+func (hanging) order(ctx context.Context, _ string, _ orderParams) ([]*x509.Certificate, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
@@ -97,7 +98,7 @@ func simulate(t *testing.T, size int, test func(c *cluster, ca *fakeCA)) {
 	})
 }
 
-func (c *cluster) startAll(ca authority) {
+func (c *cluster) startAll(ca acmeClient) {
 	for _, node := range c.nodes {
 		c.start(node, ca)
 	}
@@ -240,21 +241,20 @@ func TestStagingReplacesNoTrustedCertificate(t *testing.T) {
 	})
 }
 
-func TestRepeatedRequestsGetAnswersWithinTheLimits(t *testing.T) {
+func TestAnotherCAEndsTheBackOff(t *testing.T) {
 	simulate(t, 3, func(c *cluster, ca *fakeCA) {
 		ca.validate = func(context.Context, https.Name) error {
-			return acme.Problem{Type: acme.ProblemTypeDNS, Detail: "NXDOMAIN"}
+			return caError{Problem: acme.Problem{Type: acme.ProblemTypeDNS, Detail: "NXDOMAIN"}}
 		}
 		c.enable(testCA, shop)
 		c.startAll(ca)
 		for n := range 20 {
 			o := c.ask(2*time.Second, https.Request{ID: strconv.Itoa(n)})
-			c.expect(o.Error == "NXDOMAIN" && o.IsRefused && ca.orders.Load() == int64(min(n+1, 4)), "the CA's words")
+			c.expect(o.Error == "NXDOMAIN" && o.IsRefused && ca.orders.Load() == int64(n+1), "the CA's words")
 		}
-		c.expect(strings.Count(c.order().Cause, "rate limits") == 1, "the limit")
 		c.set(https.CAKey, stagingCA)
 		time.Sleep(time.Second)
-		c.expect(ca.orders.Load() == 5, "an immediate order at another CA")
+		c.expect(ca.orders.Load() == 21, "an immediate order at another CA")
 	})
 }
 
@@ -266,7 +266,7 @@ func TestRequestedRenewalWhilePort80IsClosed(t *testing.T) {
 				if since := time.Since(closes); since < 0 || since > closedFor {
 					return nil
 				}
-				return acme.Problem{Type: acme.ProblemTypeConnection, Detail: "Connection refused", Resource: acme.Authorization{}}
+				return caError{Problem: acme.Problem{Type: acme.ProblemTypeConnection, Detail: "Connection refused"}, isValidation: true}
 			}
 			c.enable(testCA, shop)
 			c.startAll(ca)
@@ -320,7 +320,7 @@ func TestSharedRateLimits(t *testing.T) {
 				if name == shop || bucket.Allow() {
 					return nil
 				}
-				return pauseError{acme.Problem{Type: acme.ProblemTypeRateLimited, Detail: words}, 36 * time.Second}
+				return caError{Problem: *testca.Problem("rateLimited", 429, words), retryAt: time.Now().Add(36 * time.Second)}
 			}
 			names := manyNames(*limitNames, "example.org")
 			c.enable(testCA, names...)

@@ -34,6 +34,8 @@ type job struct {
 	began    time.Time
 	cancel   context.CancelFunc
 	hasEnded atomic.Bool
+	// isSigned is true once the CA may count a certificate.
+	isSigned bool
 }
 
 // start stores an attempt, and reports whether it has begun.
@@ -84,13 +86,18 @@ func (j *job) obtain(ctx context.Context, account acme.Account) (*https.Certific
 		return nil, err
 	}
 	f := j.facts
-	a := application{account: account, name: f.name, key: key, approve: j.approve}
+	p := orderParams{account: account, name: f.name, key: key, approve: j.approve}
 	if f.current.ca == f.ca {
-		a.replaces = f.current.leaf
+		p.replaces = f.current.leaf
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(f.scaled(3*time.Minute, 4), 20*time.Second))
+	timeout := max(f.scaled(3*time.Minute, 4), 20*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	chain, err := j.ca.obtain(ctx, f.ca, a)
+	chain, err := j.ca.order(ctx, f.ca, p)
+	j.isSigned = err == nil || errors.Is(err, errNotFetched)
+	if _, isProblem := errors.AsType[caError](err); err != nil && !isProblem && ctx.Err() != nil {
+		return nil, fmt.Errorf("the CA has not finished the order within %v", timeout.Round(time.Second))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +199,8 @@ func (j *job) awaitReady(ctx context.Context) bool {
 func (j *job) fail(ctx context.Context, err error) {
 	f := j.facts
 	f.now = j.ca.now()
-	why := explain(err, j.Name, f.now)
+	why := explain(err, j.Name)
+	why.isSigned = j.isSigned
 	switch {
 	case errors.Is(err, errUntrusted):
 		why.obstacle = untrusted
@@ -202,7 +210,9 @@ func (j *job) fail(ctx context.Context, err error) {
 		why.cause = "it has expired, or is for another name or key; check the CA's configuration"
 	case errors.Is(err, errNotStored):
 		why.cause = "the registry or the disk of node " + j.Name + " is full or faulty; see that node's log"
-	case why.isValidation && f.gate.why != "":
+	case why.isUnanswered && f.gate.why != "" && why.cause == "":
+		why.cause = f.gate.why
+	case why.isUnanswered && f.gate.why != "":
 		why.cause = f.gate.why + "; otherwise " + why.cause
 	}
 	j.Log.Warn("failed to obtain a certificate", "name", f.name, "error", why.words, "cause", why.cause)

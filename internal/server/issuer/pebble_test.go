@@ -102,7 +102,7 @@ func TestPebbleValidatesOrSaysWhy(t *testing.T) {
 		shop: "127.0.0.1", "moved.example.com": "127.0.0.1", "closed.example.com": "127.0.0.2", "six.example.com": "::1",
 	})
 	causes := map[https.Name]string{
-		"moved.example.com": "another server", "closed.example.com": "cannot connect to port 80", "six.example.com": "AAAA record does not",
+		"moved.example.com": "another server", "closed.example.com": "cannot connect to port 80", "six.example.com": "by IPv6",
 		"unknown.example.com": "no DNS record", "blocked.example.com": "no certificate for this name",
 	}
 	names := []https.Name{shop}
@@ -110,7 +110,7 @@ func TestPebbleValidatesOrSaysWhy(t *testing.T) {
 		names = append(names, name)
 	}
 	c.enable(url, names...)
-	c.start("a", &remote{roots: c.trusted})
+	c.start("a", newRemote(c.trusted))
 
 	first := c.awaitNew(patience, nil)
 	must(c.keyring.Open(first, ""))
@@ -177,12 +177,12 @@ func TestRevokedCertificateIsReplaced(t *testing.T) {
 		pebble.ServeHTTP(w, r)
 	})
 	c.enable(url, shop)
-	r := &remote{roots: c.trusted}
+	r := newRemote(c.trusted)
 	stop := c.start("a", r)
 	first := c.awaitNew(patience, nil)
 	c.await(patience, "poll besides the download's", func() bool { return polls.Load() >= 2 })
 
-	account := must(r.logIn(t.Context(), url, "ops@example.com", c.account().Key))
+	account := must(r.account(t.Context(), url, "ops@example.com", c.account().Key))
 	if err := r.newCall(url).client.RevokeCertificate(t.Context(), account, first.Leaf(), nil, acme.ReasonUnspecified); err != nil {
 		t.Fatal(err)
 	}
@@ -214,14 +214,14 @@ func TestFailuresBeforeValidation(t *testing.T) {
 		}},
 		{"email address", true, func(c *cluster) { c.set(https.EmailKey, "no address") }},
 		{"does not trust", false, func(c *cluster) { c.roots = x509.NewCertPool() }},
-		{"cannot reach", false, func(c *cluster) { c.set(https.CAKey, c.serve(http.NotFound)) }},
+		{"check the CA's URL", false, func(c *cluster) { c.set(https.CAKey, c.serve(http.NotFound)) }},
 	} {
 		t.Run(tc.cause, func(t *testing.T) {
 			c := newCluster(t, "a")
 			pebble, _ := newPebble(t, false)
 			c.enable(c.serve(pebble.ServeHTTP), shop)
 			tc.prepare(c)
-			c.start("a", &remote{roots: c.trusted})
+			c.start("a", newRemote(c.trusted))
 			if o := c.ask(patience, https.Request{ID: "1"}); !strings.Contains(o.Cause, tc.cause) || o.IsRefused != tc.isRefused {
 				t.Errorf("got %s", o.Text())
 			}
@@ -243,7 +243,7 @@ func TestRetryAfterCountsByTheClockOfTheCA(t *testing.T) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		fmt.Fprintf(w, `{"type":%q,"detail":"too many new orders (300) from this account"}`, acme.ProblemTypeRateLimited)
 	}), shop)
-	c.start("a", &remote{roots: c.trusted})
+	c.start("a", newRemote(c.trusted))
 	o := c.ask(patience, https.Request{ID: "1"})
 	if time.Since(o.RetryAt).Round(time.Hour) != 3*time.Hour || o.History.HeldDomain != "*" || !o.IsRefused {
 		t.Errorf("got %s", o.Text())

@@ -1,6 +1,8 @@
 package issuer
 
 import (
+	"cmp"
+	"strings"
 	"time"
 
 	"rollcall/internal/model/https"
@@ -16,14 +18,14 @@ const (
 
 func isRunning(o https.Order) bool { return !o.Started.IsZero() && o.Ended.IsZero() }
 
-// order returns what still counts of the stored order. A new certificate ends the back-off, and a new CA also the limits.
+// order returns what still counts of the stored order. A new certificate ends the back-off, and a new CA all history.
 func (f facts) order() https.Order {
 	o := f.stored
 	switch {
 	case o.CA != f.ca:
 		o = https.Order{}
 	case o.History.For != f.current.id:
-		o = https.Order{History: https.History{Failed: o.History.Failed, Issued: o.History.Issued}}
+		o = https.Order{History: https.History{Issued: o.History.Issued}}
 	}
 	o.CA = f.ca
 	o.History.For = f.current.id
@@ -57,10 +59,13 @@ func (f facts) noted(why failure) https.Order {
 func (f facts) begun() https.Order {
 	previous := f.order()
 	h := previous.History
+	if h.Since.IsZero() || h.Since.After(f.now) {
+		h.Since = f.now
+	}
 	return https.Order{
 		Node: f.node, CA: f.ca, Request: f.request.ID, Started: f.now, Revoked: previous.Revoked,
 		Error: previous.Error, Cause: previous.Cause, // An alert lasts during a retry.
-		History: https.History{For: h.For, Failures: h.Failures + 1, Failed: push(h.Failed, f.now), Issued: h.Issued},
+		History: https.History{For: h.For, Failures: h.Failures + 1, Since: h.Since, Issued: h.Issued},
 	}
 }
 
@@ -69,36 +74,36 @@ func isConcurrent(stored, own https.Order) bool {
 	return stored.Node != own.Node && isRunning(stored) && stored.History.Failures == own.History.Failures
 }
 
-// finalizing counts a certificate before the CA is asked to sign it.
+// finalizing counts a certificate before the CA is asked to sign it, because the node may die. A failure takes that back.
 func finalizing(o https.Order, now time.Time) https.Order {
-	o.History.Issued = push(o.History.Issued, now)
+	copy(o.History.Issued[1:], o.History.Issued[:])
+	o.History.Issued[0] = now.Unix()
 	return o
 }
 
 func succeeded(o https.Order, id string, now time.Time) https.Order {
-	history := https.History{For: id, Failed: pop(o.History.Failed), Issued: o.History.Issued}
+	history := https.History{For: id, Issued: o.History.Issued}
 	return https.Order{Node: o.Node, CA: o.CA, Request: o.Request, Started: o.Started, Ended: now, History: history}
 }
 
 // failed returns the order of an attempt that has ended without a new certificate.
 func (f facts) failed(o https.Order, why failure) https.Order {
+	if strings.Contains(why.words, "too many failed authorizations") { // The operator still has to act on those.
+		why.cause = cmp.Or(o.Cause, why.cause)
+	}
 	o.Ended = f.now
 	o.Error = why.words
 	o.Cause = why.cause
 	o.History.Obstacle = why.obstacle
 	o.IsRefused = why.isFinal(f.now)
-	o.History.HeldUntil = why.until
-	o.History.HeldDomain = why.domain
-	if why.isUnsigned {
+	o.History.HeldUntil = why.heldUntil
+	o.History.HeldDomain = why.heldDomain
+	if !why.isSigned {
 		o.History.Issued = f.order().History.Issued
-	}
-	if why.domain != "" { // The name is not at fault.
-		o.History.Failures--
-		o.History.Failed = pop(o.History.Failed)
 	}
 	switch {
 	case why.obstacle != untrusted:
-		o.RetryAt = later(why.until, f.now.Add(f.backOff(o.History.Failures)))
+		o.RetryAt = f.afterFailure(o, why)
 	case f.now.Before(f.current.usualRenewal()):
 		o.RetryAt = f.current.usualRenewal()
 	default:
@@ -117,12 +122,10 @@ const restartTime = 5 * time.Second
 // behind a restart. Only a renewal qualifies: with a new name, the likely cause is the DNS or a firewall.
 func (f facts) mayHaveMetRestart(failed https.Order) bool {
 	isRenewal := f.due() == aged || f.due() == requested
-	f.stored = failed
-	canRetry := !f.limit().until.After(f.now)
-	return isRenewal && canRetry && f.gate.state == open && failed.History.Failures == 1
+	return isRenewal && f.gate.state == open && failed.History.Failures == 1
 }
 
-// withoutError returns a failed order that is not reported. It still counts towards the back-off and the CA's limits.
+// withoutError returns a failed order that is not reported. It still counts towards the back-off.
 func (f facts) withoutError(o https.Order) https.Order {
 	o.Error = ""
 	o.Cause = ""
@@ -131,15 +134,4 @@ func (f facts) withoutError(o https.Order) https.Order {
 		o.RetryAt = earlier(o.RetryAt, f.now.Add(restartTime))
 	}
 	return o
-}
-
-func push(times [5]int64, t time.Time) [5]int64 {
-	copy(times[1:], times[:])
-	times[0] = t.Unix()
-	return times
-}
-
-func pop(times [5]int64) (rest [5]int64) {
-	copy(rest[:], times[1:])
-	return rest
 }

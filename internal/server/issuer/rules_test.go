@@ -3,7 +3,6 @@ package issuer
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -51,48 +50,56 @@ func TestRenewal(t *testing.T) {
 func TestNextStep(t *testing.T) {
 	fail := func(f *facts, times int, why failure) {
 		for range times {
+			f.now = later(f.now, f.stored.RetryAt)
+			f.login.at = f.now
 			f.stored = f.failed(f.begun(), why)
-			f.stored.History.Failed = [5]int64{}
 		}
 	}
 	refusal := failure{words: "no"}
+	limit := failure{words: "no", status: 429, retryAt: onDay(62), heldUntil: onDay(62)}
+	fault := failure{words: "no", isTransient: true}
+	issue := func(f *facts, times int) {
+		for range times {
+			f.stored = succeeded(finalizing(f.begun(), f.now), f.current.id, f.now)
+		}
+	}
 	for name, tc := range map[string]struct {
 		change func(*facts)
 		action action
 		after  time.Duration
 	}{
-		"due":             {func(*facts) {}, attempt, 0},
-		"old login":       {func(f *facts) { f.login.at = newYear }, logIn, 0},
-		"closed gate":     {func(f *facts) { f.gate.state = closed }, attempt, 0},
-		"limit of others": {func(f *facts) { f.held.History.HeldUntil = onDay(70) }, attempt, 0},
-		"one failure":     {func(f *facts) { fail(f, 1, refusal) }, wait, time.Minute},
-		"two":             {func(f *facts) { fail(f, 2, refusal) }, wait, 10 * time.Minute},
-		"three":           {func(f *facts) { fail(f, 3, refusal) }, wait, 100 * time.Minute},
-		"many":            {func(f *facts) { fail(f, 9, refusal) }, wait, day},
-		"near expiry":     {func(f *facts) { f.current = lasting(61); fail(f, 9, refusal) }, wait, 3 * time.Hour},
-		"request":         {func(f *facts) { fail(f, 9, refusal); f.request.ID = "1" }, attempt, 0},
-		"Retry-After":     {func(f *facts) { fail(f, 1, failure{words: "no", until: onDay(62)}) }, wait, 2 * day},
-		"request in it":   {func(f *facts) { fail(f, 1, failure{words: "no", until: onDay(62)}); f.request.ID = "1" }, record, 0},
-		"running":         {func(f *facts) { f.stored = f.begun() }, wait, 25 * time.Second},
-		"wrong clock":     {func(f *facts) { f.now = onDay(80); fail(f, 9, refusal); f.now = onDay(60) }, attempt, 0},
+		"due":                {func(*facts) {}, attempt, 0},
+		"old login":          {func(f *facts) { f.login.at = newYear }, logIn, 0},
+		"closed gate":        {func(f *facts) { f.gate.state = closed }, attempt, 0},
+		"limit of others":    {func(f *facts) { f.held.History.HeldUntil = onDay(70) }, attempt, 0},
+		"one failure":        {func(f *facts) { fail(f, 1, refusal) }, wait, time.Minute},
+		"two":                {func(f *facts) { fail(f, 2, refusal) }, wait, 10 * time.Minute},
+		"three":              {func(f *facts) { fail(f, 3, refusal) }, wait, 99 * time.Minute},
+		"many":               {func(f *facts) { fail(f, 9, refusal) }, wait, day},
+		"near expiry":        {func(f *facts) { fail(f, 9, refusal); f.now = onDay(89); fail(f, 1, refusal) }, wait, 3 * time.Hour},
+		"request":            {func(f *facts) { fail(f, 9, refusal); f.request.ID = "1" }, attempt, 0},
+		"Retry-After":        {func(f *facts) { fail(f, 1, limit) }, wait, 2 * day},
+		"request in it":      {func(f *facts) { fail(f, 1, limit); f.request.ID = "1" }, record, 0},
+		"fault":              {func(f *facts) { fail(f, 1, fault) }, wait, 5 * time.Second},
+		"long fault":         {func(f *facts) { fail(f, 99, fault) }, wait, time.Hour},
+		"two certificates":   {func(f *facts) { issue(f, 2) }, attempt, 0},
+		"three certificates": {func(f *facts) { issue(f, 3) }, wait, 34 * time.Hour},
+		"request after them": {func(f *facts) { issue(f, 3); f.request.ID = "1" }, attempt, 0},
+		"fault after them":   {func(f *facts) { issue(f, 3); f.now = f.now.Add(time.Hour); fail(f, 1, fault) }, wait, 5 * time.Second},
+		"running":            {func(f *facts) { f.stored = f.begun() }, wait, 25 * time.Second},
+		"wrong clock":        {func(f *facts) { f.now = onDay(80); fail(f, 9, refusal); f.now = onDay(60); f.login.at = f.now }, attempt, 0},
 	} {
 		now := onDay(60)
 		f := facts{now: now, since: now, name: shop, ca: testCA, node: "a", current: lasting(90), login: login{at: now}}
 		tc.change(&f)
-		if got := f.next(); got.action != tc.action || got.at.Sub(now) != tc.after {
-			t.Errorf("%s: got action %d after %v", name, got.action, got.at.Sub(now))
+		if got := f.next(); got.action != tc.action || max(got.at.Sub(f.now), 0) != tc.after {
+			t.Errorf("%s: got action %d after %v", name, got.action, got.at.Sub(f.now))
 		}
 	}
 }
 
 func TestFailedConnectionOfTheCA(t *testing.T) {
 	ask := func(f *facts) { f.request = https.Request{ID: "1", Replaces: f.current.id} }
-	failRecently := func(f *facts) {
-		f.stored = f.order()
-		for range failuresPerHour - 1 {
-			f.stored.History.Failed = push(f.stored.History.Failed, f.now)
-		}
-	}
 	for name, tc := range map[string]struct {
 		change     func(*facts)
 		kind       string
@@ -108,14 +115,13 @@ func TestFailedConnectionOfTheCA(t *testing.T) {
 		"expired":               {func(f *facts) { f.current = lasting(59) }, "connection", true, time.Minute},
 		"revoked":               {func(f *facts) { f.stored.Revoked = f.current.id }, "connection", true, time.Minute},
 		"stopped load balancer": {func(f *facts) { f.gate.state = partlyOpen }, "connection", true, time.Minute},
-		"no attempt left":       {failRecently, "connection", true, time.Minute},
 	} {
 		f := facts{now: onDay(60), name: shop, ca: testCA, node: "a", current: lasting(90)}
 		tc.change(&f)
-		problem := acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Detail: "no", Resource: acme.Authorization{}}
-		o := f.failed(f.begun(), explain(problem, f.node, f.now))
+		problem := acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Detail: "no"}
+		o := f.failed(f.begun(), explain(caError{Problem: problem, isValidation: true}, f.node))
 		hasError := o.Error != ""
-		isCounted := o.History.Failed[0] == f.now.Unix()
+		isCounted := o.History.Failures > 0
 		if hasError != tc.isReported || o.IsRefused != tc.isReported || o.RetryAt.Sub(f.now) != tc.retry || !isCounted {
 			t.Errorf("%s: got %s", name, o.Text())
 		}
@@ -194,45 +200,6 @@ func TestLoadBalancers(t *testing.T) {
 		}
 		if len(v.takers(site).Older) > 0 && v.isServedByAll(site, time.Minute) {
 			t.Errorf("%q: confirmed before the script has run", cluster)
-		}
-	}
-}
-
-func TestCausesInTheWordsOfLetsEncrypt(t *testing.T) {
-	for _, tc := range []struct{ kind, detail, want string }{
-		{"dns", "DNS problem: NXDOMAIN looking up A for shop.example.com", "no DNS record"},
-		{"connection", "192.0.2.1: Fetching http://resolver.example.com/x: Timeout during connect", "cannot connect to port 80"},
-		{"unauthorized", "192.0.2.1: Invalid response from http://shop.example.com/x: 404", "another server"},
-		{"unauthorized", "During secondary validation: 2001:db8::1: Invalid response from http://shop.example.com/x", "AAAA record does not"},
-		{"caa", "CAA record for example.com prevents issuance", "CAA record"},
-	} {
-		got := explain(acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Detail: tc.detail, Resource: acme.Authorization{}}, "a", newYear)
-		if got.words != tc.detail || !strings.Contains(got.cause, tc.want) {
-			t.Errorf("%s: got %+v", tc.detail, got)
-		}
-	}
-}
-
-func TestProblemsThatPebbleLacks(t *testing.T) {
-	paused := "Your account is temporarily prevented from requesting certificates. Please visit: https://ca.test/sfe/v1/unpause?jwt=" +
-		strings.Repeat("x", 600)
-	for _, tc := range []struct {
-		step, kind           string
-		status               int
-		detail, cause        string
-		isRefused, isCounted bool
-	}{
-		{"creating new order", "rateLimited", 429, paused, "open the CA's link", true, false},
-		{"finalizing order", "badNonce", 400, "invalid anti-replay nonce", "keep trying", false, false},
-		{"finalizing order: polling order status", "serverInternal", 500, "failed", "keep trying", false, true},
-		{"downloading certificate chain", "rateLimited", 503, "Service busy", "rate limit", false, true},
-	} {
-		problem := acme.Problem{Type: acme.ProblemTypeNamespace + tc.kind, Status: tc.status, Detail: tc.detail}
-		f := facts{now: newYear, name: shop, ca: testCA}
-		o := f.failed(finalizing(f.begun(), newYear), explain(fmt.Errorf("%s: %w", tc.step, problem), "a", newYear))
-		isCounted := o.History.Issued[0] != 0
-		if o.Error != tc.detail || !strings.Contains(o.Cause, tc.cause) || o.IsRefused != tc.isRefused || isCounted != tc.isCounted {
-			t.Errorf("%s, %s: got %s", tc.step, tc.kind, o.Text())
 		}
 	}
 }

@@ -3,7 +3,6 @@ package issuer
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"rollcall/internal/model/https"
@@ -88,15 +87,16 @@ func (f facts) plan() step {
 		return f.planIdle()
 	}
 	o := f.order()
-	if o.Revoked != f.stored.Revoked && o.Revoked != "" && o.Error != "" {
+	isDelayed := o.Error != "" || f.afterCertificates(o).After(f.now)
+	if o.Revoked != f.stored.Revoked && o.Revoked != "" && isDelayed {
 		return step{record, f.turn(f.since), o}
 	}
 	start := later(f.since, f.retryAt())
-	limit := f.limit()
-	if limit.until.After(f.now) {
-		return f.planLimited(start, limit)
+	hold := f.hold()
+	if hold.History.HeldUntil.After(f.now) {
+		return f.planHeld(start, hold)
 	}
-	start = later(start, limit.until)
+	start = later(start, hold.History.HeldUntil)
 	if f.gateState() != open {
 		start = later(start, f.since.Add(f.scaled(15*time.Second, 10)))
 	}
@@ -124,22 +124,16 @@ func (f facts) planIdle() step {
 	return step{at: f.current.renewal()}
 }
 
-// planLimited says why a limit forbids an attempt. It keeps the CA's previous error, which the operator still has to act on.
-func (f facts) planLimited(start time.Time, limit failure) step {
-	previous := f.order()
-	if previous.Error != "" && !f.isAsked() {
-		return step{at: limit.until}
+// planHeld waits for the CA's Retry-After. It repeats the CA's error for a request, and for a name that shares the limit.
+func (f facts) planHeld(start time.Time, hold https.Order) step {
+	until := hold.History.HeldUntil
+	if f.order().Error != "" && !f.isAsked() {
+		return step{at: until}
 	}
-	if previous.Error != "" && (previous.History.Obstacle == "" || previous.History.Obstacle == untrusted) {
-		cause := strings.TrimSuffix(previous.Cause, noRetry) + noRetry
-		limit = failure{obstacle: previous.History.Obstacle, words: previous.Error, cause: cause, until: limit.until}
-	}
-	o := f.noted(limit)
-	o.RetryAt = limit.until
+	o := f.noted(failure{obstacle: limited, words: cmp.Or(hold.Error, "the CA has asked for a pause"), cause: hold.Cause, heldUntil: until})
+	o.RetryAt = until
 	return step{record, f.turn(start), o}
 }
-
-const noRetry = "; the next attempt has to wait, to stay within the CA's rate limits"
 
 // planNote records an obstacle once, and again for each request.
 func (f facts) planNote(at time.Time, why failure) step {
@@ -157,12 +151,13 @@ func (f facts) planAttempt(turn time.Time) step {
 		}
 		return step{attempt, turn, f.begun()}
 	}
-	again := f.login.at.Add(min(f.backOff(2), max(f.login.at.Sub(f.since), f.turnLength())))
+	backOff := min(f.login.at.Sub(f.since)/4, f.scaled(10*time.Minute, 20))
+	again := later(f.login.at.Add(backOff), cmp.Or(failed.retryAt, f.login.at.Add(f.turnLength())))
 	if f.login.at.Before(f.since) {
 		again = f.login.at.Add(time.Second)
 	}
-	retry := step{action: logIn, at: later(turn, later(again, failed.until))}
-	if f.login.at.Before(f.since) && !failed.until.After(f.now) {
+	retry := step{action: logIn, at: later(turn, later(again, failed.heldUntil))}
+	if f.login.at.Before(f.since) && !failed.heldUntil.After(f.now) {
 		return retry
 	}
 	if !failed.isRefusal { // The fault may be this node's alone, so all others get their turn first.

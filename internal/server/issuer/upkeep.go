@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// keepOrders outlasts the CA's limits, so that a name that comes back still has its history.
+	// keepOrders outlasts any Retry-After, so that a name that comes back still has its history.
 	keepOrders  = 8 * day
 	keepExpired = 30 * day
 )

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/https"
+	"rollcall/internal/test/testca"
 )
 
 var newYear = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -23,6 +24,8 @@ type weather struct {
 	restarts               bool
 	diesEarly, diesSigning bool
 	setsRoute, renews      bool
+	// The CA has these incidents.
+	isBusy, signingFails, downloadsFail, revokes bool
 }
 
 // A register is a key that the last writer wins.
@@ -39,15 +42,18 @@ type simNode struct {
 	login       login
 }
 
-// A year runs the schedule of all nodes for one name, against a CA that counts and never limits.
+// A year runs the schedule of all nodes for one name, against a CA with the limits of Let's Encrypt.
 type year struct {
 	weather
-	now            time.Time
-	nodes          []*simNode
-	request        https.Request
-	orders         int
-	issued, failed []time.Time
-	expired        time.Duration
+	now                             time.Time
+	nodes                           []*simNode
+	request                         https.Request
+	limits                          *testca.Limits
+	orders, issued, failed, limited int
+	// heldUntil is the latest Retry-After of a limit, and early counts the orders before it.
+	heldUntil time.Time
+	early     int
+	expired   time.Duration
 }
 
 func (y *year) side(i int) int { return i % max(y.sides, 1) }
@@ -74,6 +80,9 @@ func (y *year) factsOf(i int) facts {
 	f := facts{
 		now: y.now, name: shop, ca: testCA, node: n.name, isCutOff: y.side(i) > 1,
 		current: n.certificate.value, stored: n.order.value, request: y.request, login: n.login,
+	}
+	if y.revokes && f.current.leaf != nil {
+		f.current.advice = advice{start: f.current.leaf.NotBefore.Add(-time.Hour), end: f.current.leaf.NotBefore.Add(-time.Minute), given: y.now}
 	}
 	for k, other := range y.nodes {
 		if y.side(k) != y.side(i) {
@@ -112,17 +121,41 @@ func (y *year) step(i int) time.Time {
 
 func (y *year) attempt(n *simNode, f facts, o https.Order) https.Order {
 	y.orders++
-	if y.isDNSMoved {
-		y.failed = append(y.failed, y.now)
+	refuse := func(kind string, status int, detail string, retryAfter time.Duration) failure {
+		return explain(caError{Problem: *testca.Problem(kind, status, detail), retryAt: y.now.Add(retryAfter)}, n.name)
+	}
+	if y.now.Before(y.heldUntil) {
+		y.early++
+	}
+	detail, wait := y.limits.Check(string(shop), y.now)
+	switch {
+	case y.isBusy:
+		return f.failed(o, refuse("rateLimited", 503, "busy", 2*time.Second))
+	case wait > 0:
+		y.limited++
+		y.heldUntil = y.now.Add(wait)
+		return f.failed(o, refuse("rateLimited", 429, detail, wait))
+	case y.isDNSMoved:
+		y.failed++
+		y.limits.Fail(y.now)
 	}
 	switch {
 	case y.diesEarly:
 		return o
 	case y.isDNSMoved:
-		return f.failed(o, failure{words: "404", isUnsigned: true})
+		return f.failed(o, failure{words: "404"})
 	}
 	o = finalizing(o, y.now)
-	y.issued = append(y.issued, y.now)
+	fault := refuse("serverInternal", 500, "down", time.Minute)
+	if y.signingFails {
+		return f.failed(o, fault)
+	}
+	y.issued++
+	y.limits.Issue(y.now)
+	if y.downloadsFail {
+		fault.isSigned = true
+		return f.failed(o, fault)
+	}
 	if y.diesSigning {
 		return o
 	}
@@ -154,7 +187,7 @@ func (y *year) live(period time.Duration, forecast func(age time.Duration) weath
 }
 
 func (y *year) disturb() {
-	if y.setsRoute || y.renews {
+	if y.setsRoute && !y.nodes[0].order.value.KeepsFailing() || y.renews {
 		y.request = https.Request{ID: strconv.FormatInt(y.now.Unix(), 10)}
 	}
 	if y.renews {
@@ -166,18 +199,6 @@ func (y *year) disturb() {
 			n.login = login{}
 		}
 	}
-}
-
-// peak returns the most events in any period.
-func peak(times []time.Time, period time.Duration) (most int) {
-	first := 0
-	for i, t := range times {
-		for t.Sub(times[first]) >= period {
-			first++
-		}
-		most = max(most, i-first+1)
-	}
-	return most
 }
 
 var yearPeriod = flag.Duration("year.period", 0, "how often TestYear restarts, flaps and repeats a request, such as 1m")
@@ -192,6 +213,9 @@ func TestYear(t *testing.T) {
 		}
 	}
 	often := cmp.Or(*yearPeriod, 4*time.Hour)
+	incident := func(age time.Duration) weather {
+		return weather{signingFails: age >= 60*day && age < 60*day+2*time.Hour}
+	}
 	flapping := func(age time.Duration) weather {
 		if age/often%7 == 0 {
 			return weather{}
@@ -211,29 +235,36 @@ func TestYear(t *testing.T) {
 		{"flapping", often, flapping, 13, false},
 		{"restarts", often, during(0, 365, weather{restarts: true}), 7, false},
 		{"20 days of deaths in validation", often, during(60, 80, weather{restarts: true, diesEarly: true, isDNSMoved: true}), 31, false},
-		{"20 days of deaths after signing", often, during(60, 80, weather{restarts: true, diesSigning: true}), 19, false},
+		{"20 days of deaths after signing", often, during(60, 80, weather{restarts: true, diesSigning: true}), 23, false},
 		{"DNS moved for 25 days", day, during(60, 85, weather{isDNSMoved: true}), 37, false},
 		{"DNS moved for good", day, during(1, 365, weather{isDNSMoved: true}), 365, true},
 		{"DNS moved and two sides", day, during(1, 365, weather{isDNSMoved: true, sides: 2}), 730, true},
 		{"CA down for 10 days", day, during(59, 69, weather{isCADown: true}), 7, false},
+		{"CA busy for 3 days", day, during(59, 62, weather{isBusy: true}), 100, false},
+		{"no signing for 2 hours", time.Hour, incident, 30, false},
+		{"no signing for 3 days", day, during(59, 62, weather{signingFails: true}), 80, false},
+		{"no downloads for 20 days", day, during(60, 80, weather{downloadsFail: true}), 23, false},
+		{"each certificate is revoked for 20 days", day, during(30, 50, weather{revokes: true}), 25, false},
 		{"one node has Internet access", day, during(0, 365, weather{isOneOnline: true}), 7, false},
 		{"route set in a loop", often, during(0, 365, weather{setsRoute: true}), 7, false},
-		{"route set in a loop and DNS moved", often, during(1, 365, weather{setsRoute: true, isDNSMoved: true}), 1100, true},
-		{"renew in a loop", often, during(0, 365, weather{renews: true}), 159, false},
+		{"route set in a loop and DNS moved", often, during(1, 365, weather{setsRoute: true, isDNSMoved: true}), 450, true},
+		{"renew in a loop", often, during(0, 365, weather{renews: true}), 530, false},
 	} {
 		for _, size := range []int{3, 5} {
 			t.Run(fmt.Sprint(tc.name, "/", size), func(t *testing.T) {
-				y := &year{now: newYear}
+				y := &year{now: newYear, limits: testca.NewLimits()}
 				for _, name := range ranked(shop, "a", []string{"b", "c", "d", "e"}[:size-1], nil) {
 					y.nodes = append(y.nodes, &simNode{name: name})
 				}
 				y.live(tc.period, tc.forecast)
-				perWeek := peak(y.issued, 7*day)
-				perHour := peak(y.failed, time.Hour)
-				t.Logf("%d orders, %d certificates (%d in a week), %d failed validations (%d in an hour), expired for %v",
-					y.orders, len(y.issued), perWeek, len(y.failed), perHour, y.expired)
-				if y.orders > tc.maxOrders || perWeek >= 5 || perHour >= 5 || y.expired > 0 != tc.expires {
-					t.Errorf("want at most %d orders, 4 in a week and 4 in an hour, and expiry: %v", tc.maxOrders, tc.expires)
+				t.Logf("%d orders, %d certificates, %d failed validations, %d limited, expired for %v",
+					y.orders, y.issued, y.failed, y.limited, y.expired)
+				if y.orders > tc.maxOrders || y.expired > 0 != tc.expires {
+					t.Errorf("want at most %d orders, and expiry: %v", tc.maxOrders, tc.expires)
+				}
+				isAttended := y.request.ID != ""
+				if y.limited > 0 && !isAttended || y.early > 0 || y.limits.IsPaused {
+					t.Errorf("the limits are exceeded: %d orders before Retry-After; paused: %v", y.early, y.limits.IsPaused)
 				}
 			})
 		}
