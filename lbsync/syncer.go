@@ -342,6 +342,7 @@ func (s *Syncer) pools() (pools []pool.Pool, known bool) {
 }
 
 // Certificates returns the certificates that visitors get, by name. It returns nil unless lbsync installs them on this machine.
+// Each is a copy of the leaf, whose NotAfter is the end of the whole chain.
 func (s *Syncer) Certificates() map[string]*x509.Certificate {
 	if s.certs == nil {
 		return nil

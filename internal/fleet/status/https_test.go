@@ -61,7 +61,7 @@ func (c tlsCluster) certificate(name https.Name, daysLeft int) *https.Certificat
 }
 
 func servedOf(c *https.Certificate) https.Served {
-	return https.Served{ID: c.ID(), Expires: c.Leaf().NotAfter.Unix(), Overdue: https.OverdueAt(c.Leaf()).Unix()}
+	return https.Served{ID: c.ID(), Expires: c.Validity().End.Unix(), Overdue: c.Validity().OverdueAt().Unix()}
 }
 
 func (c tlsCluster) serve(name https.Name, served https.Served) {
@@ -79,6 +79,14 @@ func (c tlsCluster) upload(name https.Name, daysLeft int) {
 	uploaded.IsUploaded = true
 	c.Uploaded[name] = https.Stored{Certificate: uploaded}
 	c.serve(name, servedOf(uploaded))
+}
+
+// issueBelow stores a new certificate whose intermediate has only some days left.
+func (c tlsCluster) issueBelow(daysLeft int) {
+	issuer := siteCA.Certify(httpstest.NewCA("Issuer"), c.At.AddDate(0, 0, daysLeft))
+	pair := issuer.Issue(c.At.Add(-30*oneDay), c.At.Add(60*oneDay), string(shop))
+	c.Issued[shop] = https.Stored{Certificate: pair.Stored(https.Origin{Stored: c.At, IsForRoute: true})}
+	c.serve(shop, servedOf(c.Issued[shop].Certificate))
 }
 
 func (c tlsCluster) fail(name https.Name) {
@@ -148,6 +156,8 @@ var tlsEvents = map[string]func(c tlsCluster){
 	"expired-upload":   func(c tlsCluster) { c.upload(shop, -1) },
 	"foreign":          func(c tlsCluster) { c.foreign(5) },
 	"expired-foreign":  func(c tlsCluster) { c.foreign(-1) },
+	"overdue-issuer":   func(c tlsCluster) { c.issueBelow(5) },
+	"expired-issuer":   func(c tlsCluster) { c.issueBelow(-1) },
 	"script": func(c tlsCluster) {
 		c.Account = "account"
 		c.Issued[shop].Certificate.Key.Type = https.ScriptKey
@@ -208,6 +218,8 @@ var tlsCases = []struct{ events, verdict, problem string }{
 	{"expired lost disabled off", "off ok", ""},
 
 	{"expired refused", "expired outage", "has expired: NXDOMAIN"},
+	{"overdue-issuer", "overdue degraded", "until 2033-05-23T03:33:20Z; an intermediate certificate of its chain ends first"},
+	{"expired-issuer", "expired outage", "has expired: an intermediate certificate"},
 	{"expired off", "off ok", ""},
 	{"expired unrouted", "unused ok", ""},
 	{"expired unrouted added", "expired outage", "has expired"},

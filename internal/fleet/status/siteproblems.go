@@ -88,14 +88,15 @@ func (s *Site) registryFault(now time.Time) siteFault {
 		fault.what = "Failed to get an HTTPS certificate for %s"
 		fault.action += ` If the name needs none, repeat its "registry route set" with --https off.`
 	case c == nil:
-	case s.State == SiteExpired && !now.Before(c.Leaf().NotAfter):
+	case s.State == SiteExpired && c.Validity().HasEnded(now):
 		fault.severity = Outage
 		fault.what = "The HTTPS certificate for %s has expired"
+		fault.detail = clauses(earlyEnd(c), fault.detail)
 	case s.isRevoked:
 		fault.what = "The CA has revoked the HTTPS certificate for %s, or is about to"
-	case now.After(https.OverdueAt(c.Leaf())):
+	case now.After(c.Validity().OverdueAt()):
 		fault.what = "The HTTPS certificate for %s is overdue for renewal"
-		fault.detail = strings.TrimSuffix("it is valid until "+c.Leaf().NotAfter.UTC().Format(time.RFC3339)+"; "+fault.detail, "; ")
+		fault.detail = clauses("it is valid until "+c.Validity().End.UTC().Format(time.RFC3339), earlyEnd(c), fault.detail)
 	case len(s.where(SiteBalancer.isUntrusted)) > 0:
 		fault.what = "The HTTPS certificate for %s is from an untrusted CA"
 		fault.detail = cmp.Or(fault.detail, s.Issuer)
@@ -105,6 +106,19 @@ func (s *Site) registryFault(now time.Time) siteFault {
 		fault.what = "Failed to renew the HTTPS certificate for %s, which is still valid"
 	}
 	return fault
+}
+
+// earlyEnd explains an end that the leaf does not show. It is empty for any other.
+func earlyEnd(c *https.Certificate) string {
+	if c.Validity().End.Equal(c.Leaf().NotAfter) {
+		return ""
+	}
+	return "an intermediate certificate of its chain ends first"
+}
+
+// clauses joins the texts that are not empty.
+func clauses(texts ...string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(clause string) bool { return clause == "" }), "; ")
 }
 
 // explanation has the cause too, because the page shows no actions.
@@ -144,7 +158,7 @@ func (s *Site) balancerFault(b SiteBalancer, now time.Time) siteFault {
 		fault.what = "HTTPS requests to %s fail"
 	case b.cannotServe():
 		fault.what = "The HTTPS certificate for %s cannot be installed"
-	case b.isOverdue(now) && (c == nil || !now.After(https.OverdueAt(c.Leaf()))):
+	case b.isOverdue(now) && (c == nil || !now.After(c.Validity().OverdueAt())):
 		fault.what = "Visitors of %s get an HTTPS certificate that expires soon"
 	}
 	return fault

@@ -118,7 +118,7 @@ func (s *Site) earliestEnd() time.Time {
 	case len(ends) > 0:
 		return slices.MinFunc(ends, time.Time.Compare)
 	case s.Wanted.Certificate != nil:
-		return s.Wanted.Certificate.Leaf().NotAfter
+		return s.Wanted.Certificate.Validity().End
 	}
 	return time.Time{}
 }
@@ -156,14 +156,15 @@ func (s *Site) state(now time.Time) SiteState {
 
 // hasExpired is false if each load balancer has a valid certificate, as after the restore of an old backup.
 func (s *Site) hasExpired(now time.Time) bool {
-	if c := s.Wanted.Certificate; c != nil && !now.Before(c.Leaf().NotAfter) {
+	if c := s.Wanted.Certificate; c != nil && c.Validity().HasEnded(now) {
 		return !s.isEverywhere(func(b SiteBalancer) bool { return now.Before(b.Expires) })
 	}
 	return len(s.where(func(b SiteBalancer) bool { return b.hasExpired(now) })) > 0
 }
 
 func (s *Site) isOverdue(now time.Time) bool {
-	return now.After(https.OverdueAt(s.Wanted.Certificate.Leaf())) || len(s.where(func(b SiteBalancer) bool { return b.isOverdue(now) })) > 0
+	isOverdue := func(b SiteBalancer) bool { return b.isOverdue(now) }
+	return now.After(s.Wanted.Certificate.Validity().OverdueAt()) || len(s.where(isOverdue)) > 0
 }
 
 // where returns the running load balancers that meet a condition.

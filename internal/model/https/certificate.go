@@ -23,9 +23,6 @@ const (
 	SealedKey = "ROLLCALL SEALED KEY"
 	// ScriptKey is the PEM type of one that the token of rollcall-https decrypts.
 	ScriptKey = "ENCRYPTED PRIVATE KEY"
-
-	// clockSkew is how far a CA's clock may be ahead.
-	clockSkew = time.Minute
 )
 
 // A Certificate is a chain with its encrypted key. They share one value, so that concurrent writes cannot mismatch them.
@@ -34,6 +31,8 @@ type Certificate struct {
 	Chain []*x509.Certificate
 	Key   *pem.Block
 	Origin
+
+	validity Validity // zero unless it was parsed
 }
 
 // An Origin follows the PEM blocks as a line of JSON, which OpenSSL ignores. It is zero for what rollcall-https has stored with lego.
@@ -44,6 +43,8 @@ type Origin struct {
 	IsUploaded bool   `json:"uploaded,omitempty"`
 	// IsForRoute is true if its renewal ends with the name's last route.
 	IsForRoute bool `json:"for_route,omitempty"`
+	// HasSameEnd is true if its chain ends when the previous one did, as when the CA keeps an intermediate that is about to expire.
+	HasSameEnd bool `json:"same_end,omitempty"`
 }
 
 // ParseCertificate reads a value of [IssuedDir] or [UploadedDir].
@@ -67,7 +68,9 @@ func ParseCertificate(value string) (*Certificate, error) {
 		return nil, errors.New("the value has no certificate")
 	case c.Key == nil:
 		return nil, errors.New("the value has no encrypted key")
-	case strings.TrimSpace(string(rest)) == "":
+	}
+	c.validity = ValidityOf(c.Chain, nil)
+	if strings.TrimSpace(string(rest)) == "" {
 		return c, nil
 	}
 	if err := json.Unmarshal(rest, &c.Origin); err != nil {
@@ -91,6 +94,14 @@ func (c *Certificate) ChainPEM() (chain []byte) {
 
 // Leaf returns the site's own certificate.
 func (c *Certificate) Leaf() *x509.Certificate { return c.Chain[0] }
+
+// Validity is [ValidityOf] the chain on this machine.
+func (c *Certificate) Validity() Validity {
+	if c.validity.End.IsZero() {
+		return ValidityOf(c.Chain, nil)
+	}
+	return c.validity
+}
 
 // ID is [IDOf] the chain.
 func (c *Certificate) ID() string { return IDOf(c.Chain) }
@@ -125,14 +136,4 @@ func Lists(leaf *x509.Certificate, name Name) bool { return slices.Contains(Name
 func Covers(leaf *x509.Certificate, name Name) bool {
 	names := NamesOf(leaf)
 	return slices.Contains(names, name) || slices.Contains(names, name.Wildcard())
-}
-
-// IsValid reports whether a time is within a leaf's dates.
-func IsValid(leaf *x509.Certificate, now time.Time) bool {
-	return now.Add(clockSkew).After(leaf.NotBefore) && now.Before(leaf.NotAfter)
-}
-
-// OverdueAt returns when a leaf should long have been replaced: with a quarter of its lifetime left, or three weeks if that is less.
-func OverdueAt(leaf *x509.Certificate) time.Time {
-	return leaf.NotAfter.Add(-min(leaf.NotAfter.Sub(leaf.NotBefore)/4, 21*24*time.Hour))
 }

@@ -1,5 +1,6 @@
 // Package https defines the certificates for visitors: their keys in the registry, which name gets which certificate, and the load
-// balancers' reports. It is pure, and nodes, lbsync, the status and the commands all use it.
+// balancers' reports. Nodes, lbsync, the status and the commands all use it. It is pure, except that [ValidityOf] may need the machine's
+// trusted CAs.
 package https
 
 import (

@@ -31,7 +31,7 @@ type Report struct {
 
 // Served is what a visitor of one name gets from a load balancer.
 type Served struct {
-	// ID is [IDOf] the chain; empty for none. Overdue and Expires are Unix times of its leaf.
+	// ID is [IDOf] the chain; empty for none. Overdue and Expires are Unix times of its [Validity].
 	ID      string `json:"id,omitempty"`
 	Overdue int64  `json:"due,omitempty"`
 	Expires int64  `json:"end,omitempty"`

@@ -104,7 +104,7 @@ func (s *State) chooseCertificate(site *Site, candidates []candidate, now time.T
 	if len(candidates) == 0 {
 		return
 	}
-	firstValid := slices.IndexFunc(candidates, func(c candidate) bool { return IsValid(c.Leaf(), now) })
+	firstValid := slices.IndexFunc(candidates, func(c candidate) bool { return c.Validity().Contains(now) })
 	chosen := candidates[max(firstValid, 0)]
 	site.Certificate = chosen.Certificate
 	site.Key = chosen.key
@@ -117,7 +117,7 @@ func (s *State) decide(site *Site, now time.Time) {
 	issued := s.Issued[site.Name]
 	hasCertificate := site.Certificate != nil
 	isUploaded := hasCertificate && site.Certificate.IsUploaded
-	isCovered := isUploaded && IsValid(site.Certificate.Leaf(), now)
+	isCovered := isUploaded && site.Certificate.Validity().Contains(now)
 	site.IsAdded = !issued.IsRemoved && (s.Added[site.Name] || issued.Certificate != nil && !issued.Certificate.IsForRoute)
 	isForRoute := s.IsEnabled && site.routesAskForCertificate() && !isCovered && !issued.IsRemoved
 	site.IsManaged = (site.IsAdded || isForRoute) && s.CanOrder() && site.Name.CheckOrderable(s.CA) == nil

@@ -99,7 +99,7 @@ func (o Operator) Disable(ctx context.Context) error {
 			p.remarks.add(s.Name, `was added by name, and is renewed until "registry https rm NAME"`)
 		case v.isValid(c) && !c.IsUploaded:
 			p.Names = append(p.Names, s.Name)
-			p.remarks.add(s.Name, "is served until its certificate expires on "+day(c.Leaf().NotAfter)+"; visits by HTTPS then fail")
+			p.remarks.add(s.Name, "is served until its certificate expires on "+day(c.Validity().End)+"; visits by HTTPS then fail")
 		}
 	}
 	if len(p.Names) > 0 {

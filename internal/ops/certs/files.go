@@ -207,7 +207,7 @@ func (c *contents) chainOf(leaf *x509.Certificate, now time.Time) []*x509.Certif
 	chain := []*x509.Certificate{leaf}
 	for i := 0; i < len(chain); i++ {
 		for _, cert := range c.certs {
-			if bytes.Equal(cert.RawSubject, chain[i].RawIssuer) && https.IsValid(cert, now) && !slices.Contains(chain, cert) {
+			if bytes.Equal(cert.RawSubject, chain[i].RawIssuer) && isValid(cert, now) && !slices.Contains(chain, cert) {
 				chain = append(chain, cert)
 			}
 		}
@@ -224,7 +224,7 @@ func checkLeaf(leaf *x509.Certificate, now time.Time) error {
 		return errors.New("the certificate has no DNS names; browsers ignore the common name, so get one with subject alternative names")
 	case !now.Before(leaf.NotAfter):
 		return fmt.Errorf("the certificate expired at %s; get a new one", moment(leaf.NotAfter))
-	case !https.IsValid(leaf, now):
+	case !isValid(leaf, now):
 		return fmt.Errorf("the certificate is not valid before %s; upload it then, or check this machine's clock", moment(leaf.NotBefore))
 	case len(leaf.ExtKeyUsage) > 0 && !slices.ContainsFunc(leaf.ExtKeyUsage, isForServers):
 		return errors.New("the certificate is not for servers; get one with the extended key usage serverAuth")
@@ -244,11 +244,13 @@ func checkStrength(chain []*x509.Certificate) error {
 			return fmt.Errorf("the key of %q is too weak; %s", cert.Subject, remedy)
 		case i == 0 && !isRSA && !isECDSA:
 			return fmt.Errorf("browsers do not accept %s keys; %s", cert.PublicKeyAlgorithm, remedy)
-		case slices.Contains(weakSignatures, cert.SignatureAlgorithm) && !isSelfSigned(cert):
+		case slices.Contains(weakSignatures, cert.SignatureAlgorithm) && !https.IsSelfSigned(cert):
 			return fmt.Errorf("%q is signed with %s, which is too weak; ask your CA for SHA-256", cert.Subject, cert.SignatureAlgorithm)
 		}
 	}
 	return nil
 }
 
-func isSelfSigned(cert *x509.Certificate) bool { return bytes.Equal(cert.RawSubject, cert.RawIssuer) }
+func isValid(cert *x509.Certificate, now time.Time) bool {
+	return https.Validity{Start: cert.NotBefore, End: cert.NotAfter}.Contains(now)
+}

@@ -128,7 +128,7 @@ func (v view) trusted(names []https.Name, roots *x509.CertPool) (found []https.N
 
 func whyUntrusted(c *https.Certificate) string {
 	last := c.Chain[len(c.Chain)-1]
-	if isSelfSigned(last) {
+	if https.IsSelfSigned(last) {
 		return fmt.Sprintf("this machine does not trust its CA %q, so browsers may refuse it", last.Issuer)
 	}
 	const causes = "an intermediate certificate is missing (use fullchain.pem), or the CA is private, such as a CDN's origin CA"

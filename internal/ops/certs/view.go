@@ -64,7 +64,7 @@ func (v view) visited(name https.Name) status.Site {
 	return v.site(name)
 }
 
-func (v view) isValid(c *https.Certificate) bool { return c != nil && https.IsValid(c.Leaf(), v.now) }
+func (v view) isValid(c *https.Certificate) bool { return c != nil && c.Validity().Contains(v.now) }
 
 // hasIssued reports whether a name has a valid certificate from the CA. Once HTTPS is enabled, one from a previous CA does not count.
 func (v view) hasIssued(name https.Name) bool {

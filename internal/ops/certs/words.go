@@ -42,7 +42,7 @@ func describe(s status.Site) string {
 	if s.Wanted.Certificate.IsUploaded {
 		kind = "uploaded certificate"
 	}
-	return fmt.Sprintf("the %s from %s, valid until %s", kind, s.Issuer, day(s.Wanted.Certificate.Leaf().NotAfter))
+	return fmt.Sprintf("the %s from %s, valid until %s", kind, s.Issuer, day(s.Wanted.Certificate.Validity().End))
 }
 
 func redirection(mode https.Mode) string {

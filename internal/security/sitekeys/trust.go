@@ -4,6 +4,8 @@ import (
 	"crypto/x509"
 	"os"
 	"time"
+
+	"rollcall/internal/model/https"
 )
 
 // bundles are where Debian, Red Hat and Alpine keep the trusted CAs.
@@ -25,15 +27,15 @@ func SystemRoots() *x509.CertPool {
 	return roots
 }
 
-// IsTrusted reports whether a chain leads to one of the roots. It ignores the leaf's names, and whether it is valid now.
+// IsTrusted reports whether a chain leads to one of the roots. It ignores the leaf's names, and whether the chain is valid now.
 func IsTrusted(chain []*x509.Certificate, roots *x509.CertPool, now time.Time) bool {
 	leaf := chain[0]
 	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now}
-	switch {
-	case now.Before(leaf.NotBefore):
-		options.CurrentTime = leaf.NotBefore
-	case now.After(leaf.NotAfter):
-		options.CurrentTime = leaf.NotAfter
+	switch validity := https.ValidityOf(chain, roots); {
+	case now.Before(validity.Start):
+		options.CurrentTime = validity.Start
+	case now.After(validity.End):
+		options.CurrentTime = validity.End
 	}
 	for _, cert := range chain[1:] {
 		options.Intermediates.AddCert(cert)

@@ -34,7 +34,30 @@ type current struct {
 	leaf         *x509.Certificate
 	isUnreadable bool
 	advice       advice
+	earlyEnd     earlyEnd
 }
+
+// An earlyEnd says when an intermediate certificate ends a chain before its leaf, and when to renew for that reason. It is zero for none.
+type earlyEnd struct{ at, renewal time.Time }
+
+// earlyEndOf renews after two thirds of the time that was left. If a renewal has not moved the end, the pause is at least two days for a
+// leaf of 90 days, because the pauses would otherwise shrink to nothing.
+func earlyEndOf(c *https.Certificate) earlyEnd {
+	leaf := c.Leaf()
+	end := c.Validity().End
+	if end.Equal(leaf.NotAfter) {
+		return earlyEnd{}
+	}
+	obtained := later(c.Stored, leaf.NotBefore)
+	pause := end.Sub(obtained) / 3 * 2
+	if c.HasSameEnd {
+		pause = max(pause, leaf.NotAfter.Sub(leaf.NotBefore)/45)
+	}
+	return earlyEnd{at: end, renewal: earlier(obtained.Add(pause), end)}
+}
+
+// end returns when browsers begin to refuse the chain.
+func (c current) end() time.Time { return cmp.Or(c.earlyEnd.at, c.leaf.NotAfter) }
 
 // advice holds the CA's renewal window (ARI), and when it was given. It is zero for none.
 type advice struct {
@@ -57,15 +80,23 @@ func (c current) usualRenewal() time.Time {
 	return c.leaf.NotAfter.Add(-c.lifetime() / 3)
 }
 
-// renewal returns when to renew. All nodes choose the same time in the CA's window.
+// renewal returns when to renew.
 func (c current) renewal() time.Time {
+	if c.earlyEnd.at.IsZero() {
+		return c.leafRenewal()
+	}
+	return earlier(c.leafRenewal(), c.earlyEnd.renewal)
+}
+
+// leafRenewal returns when the leaf is due. All nodes choose the same time in the CA's window.
+func (c current) leafRenewal() time.Time {
 	window := c.advice
 	if !window.end.After(window.start) {
 		return c.usualRenewal()
 	}
 	chosen := window.start.Add(time.Duration(hash(c.id) % uint64(window.end.Sub(window.start))))
 	first := earlier(window.end, c.leaf.NotBefore.Add(c.lifetime()/3)) // A window may span the whole lifetime.
-	last := https.OverdueAt(c.leaf).Add(-c.lifetime() / 20)
+	last := https.Validity{Start: c.leaf.NotBefore, End: c.leaf.NotAfter}.OverdueAt().Add(-c.lifetime() / 20)
 	if c.lifetime() < shortLifetime {
 		last = c.usualRenewal()
 	}
@@ -83,7 +114,7 @@ func (f facts) due() reason {
 	switch {
 	case f.exemption != "":
 		return ""
-	case c.leaf == nil || !f.now.Before(c.leaf.NotAfter):
+	case c.leaf == nil || !f.now.Before(c.end()):
 		return missing
 	case c.isUnreadable:
 		return unreadable

@@ -68,7 +68,11 @@ func (f *fakeCA) order(ctx context.Context, url string, a orderParams) ([]*x509.
 		root = f.staging
 	}
 	template := &x509.Certificate{DNSNames: []string{string(a.name)}, NotBefore: time.Now(), NotAfter: time.Now().Add(f.lifetime)}
-	return x509.ParseCertificates(must(x509.CreateCertificate(rand.Reader, template, root.Cert, a.key.Public(), root.Key)))
+	chain, err := x509.ParseCertificates(must(x509.CreateCertificate(rand.Reader, template, root.Cert, a.key.Public(), root.Key)))
+	if !https.IsSelfSigned(root.Cert) {
+		chain = append(chain, root.Cert)
+	}
+	return chain, err
 }
 
 // offline is the CA for a node behind a firewall, and hanging for one that stops in an order.
@@ -149,7 +153,7 @@ func TestOneWorkingNodeIsEnough(t *testing.T) {
 				c.expect(c.ask(35*time.Second, https.Request{ID: "1"}).Error == "", "no error")
 				for range 5 {
 					previous := c.certificate()
-					c.awaitNew(time.Until(https.OverdueAt(previous.Leaf())), previous)
+					c.awaitNew(time.Until(previous.Validity().OverdueAt()), previous)
 				}
 				c.expect(ca.signed.Load() == 6, "no duplicate")
 			})

@@ -68,7 +68,7 @@ func (j *job) run(ctx context.Context, account acme.Account) {
 	}
 	switch {
 	case err == nil:
-		j.Log.Info("stored a new certificate", "name", j.facts.name, "id", c.ID(), "expires", c.Leaf().NotAfter)
+		j.Log.Info("stored a new certificate", "name", j.facts.name, "id", c.ID(), "expires", c.Validity().End)
 		_ = j.updateOrder(func(o https.Order) (https.Order, bool) { // If that fails, the schedule ends the order.
 			return succeeded(o, c.ID(), j.ca.now()), true
 		})
@@ -127,11 +127,11 @@ func (j *job) approve(ctx context.Context) error {
 func (j *job) check(chain []*x509.Certificate, key *ecdsa.PrivateKey) error {
 	now := j.ca.now()
 	leaf := chain[0]
-	if !key.PublicKey.Equal(leaf.PublicKey) || !https.Covers(leaf, j.facts.name) || !now.Before(leaf.NotAfter) {
+	if !key.PublicKey.Equal(leaf.PublicKey) || !https.Covers(leaf, j.facts.name) || https.ValidityOf(chain, nil).HasEnded(now) {
 		return errUnusable
 	}
 	previous := j.from.Issued[j.facts.name].Certificate
-	if previous == nil || !https.IsValid(previous.Leaf(), now) {
+	if previous == nil || !previous.Validity().Contains(now) {
 		return nil
 	}
 	roots := j.roots()
@@ -150,6 +150,7 @@ func (j *job) seal(chain []*x509.Certificate, key crypto.Signer) (*https.Certifi
 	sealed, err := seal(key)
 	site, _ := j.from.sites.Find(j.facts.name)
 	origin := https.Origin{Stored: j.ca.now(), CA: j.facts.ca, IsForRoute: !site.IsAdded}
+	origin.HasSameEnd = https.ValidityOf(chain, nil).End.Equal(j.facts.current.earlyEnd.at)
 	return &https.Certificate{Chain: chain, Key: sealed, Origin: origin}, err
 }
 
@@ -207,7 +208,7 @@ func (j *job) fail(ctx context.Context, err error) {
 		why.cause = "it is a staging CA, or node " + j.Name + ` lacks its root certificate; choose another with "registry https enable --ca", ` +
 			`or install the root on the nodes and load balancers and run "registry https renew"`
 	case errors.Is(err, errUnusable):
-		why.cause = "it has expired, or is for another name or key; check the CA's configuration"
+		why.cause = "it or an intermediate certificate has expired, or it is for another name or key; check the CA's configuration"
 	case errors.Is(err, errNotStored):
 		why.cause = "the registry or the disk of node " + j.Name + " is full or faulty; see that node's log"
 	case why.isUnanswered && f.gate.why != "" && why.cause == "":

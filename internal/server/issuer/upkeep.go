@@ -18,7 +18,7 @@ const (
 func (i *issuer) confirm(v *view) {
 	unconfirmed := map[https.Name]time.Time{}
 	for _, site := range v.sites {
-		if v.Confirmed[site.Name] || !site.IsExpected || site.Certificate == nil || !https.IsValid(site.Certificate.Leaf(), v.now) {
+		if v.Confirmed[site.Name] || !site.IsExpected || site.Certificate == nil || !site.Certificate.Validity().Contains(v.now) {
 			continue
 		}
 		since, isKnown := i.unconfirmed[site.Name]
@@ -43,7 +43,7 @@ func (i *issuer) confirm(v *view) {
 func (i *issuer) withdraw(v *view) {
 	for name, isConfirmed := range v.Confirmed {
 		site, _ := v.sites.Find(name)
-		isLost := site.Certificate == nil || !site.IsExpected && v.now.After(site.Certificate.Leaf().NotAfter)
+		isLost := site.Certificate == nil || !site.IsExpected && site.Certificate.Validity().HasEnded(v.now)
 		if isConfirmed && isLost && !v.isCutOff() && !v.isServedByAny(name) {
 			i.write(v, name.Key(https.ConfirmedDir), https.No)
 		}
@@ -74,7 +74,7 @@ func (v *view) isLeftOver(dir string, name https.Name) bool {
 		return v.Requests[name].ID == "" // The request would be answered again.
 	case https.IssuedDir:
 		c := v.Issued[name].Certificate
-		return c != nil && c.IsForRoute && len(site.Routes) == 0 && v.now.Sub(c.Leaf().NotAfter) > keepExpired
+		return c != nil && c.IsForRoute && len(site.Routes) == 0 && v.now.Sub(c.Validity().End) > keepExpired
 	}
 	return false
 }

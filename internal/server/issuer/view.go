@@ -100,7 +100,7 @@ func (v *view) currentOf(name https.Name) current {
 	if found.isUntrusted && !strings.Contains(v.CA, "staging") && !v.isServedByAny(name) {
 		ca = "" // rollcall-https does not record that its URL was a staging CA's before.
 	}
-	return current{id: found.id, ca: ca, leaf: c.Leaf(), isUnreadable: found.isUnreadable}
+	return current{id: found.id, ca: ca, leaf: c.Leaf(), isUnreadable: found.isUnreadable, earlyEnd: earlyEndOf(c)}
 }
 
 func (v *view) holdOf(name https.Name) (last https.Order) {

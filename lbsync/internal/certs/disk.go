@@ -27,7 +27,8 @@ const draftsAge = 10 * time.Minute
 // A file is a [File] with what the store knows about it.
 type file struct {
 	File
-	id string
+	id       string
+	validity https.Validity
 	// upload is its key in the registry if an operator has uploaded it.
 	upload string
 	// stamp is zero while the disk lacks this content.
@@ -48,7 +49,7 @@ func stampOf(path string) stamp {
 func (f *file) leaf() *x509.Certificate { return f.Chain[0] }
 
 // hasExpired ignores the start of the validity: after a boot, the clock may be in the past.
-func (f *file) hasExpired(now time.Time) bool { return !now.Before(f.leaf().NotAfter) }
+func (f *file) hasExpired(now time.Time) bool { return f.validity.HasEnded(now) }
 
 // sourceIn returns what the registry has now in the place that the file came from.
 func (f *file) sourceIn(state *https.State) https.Stored {
@@ -81,7 +82,9 @@ func (d Dir) parse(name https.Name, text []byte) (*file, error) {
 	if !https.Covers(chain[0], name) {
 		return nil, fmt.Errorf("the certificate is not for %s", name)
 	}
-	return &file{File: File{Name: name, Path: d.File(name), PEM: text, Chain: chain}, id: https.IDOf(chain)}, nil
+	f := &file{File: File{Name: name, Path: d.File(name), PEM: text, Chain: chain}, id: https.IDOf(chain)}
+	f.validity = https.ValidityOf(chain, nil)
+	return f, nil
 }
 
 // names returns those that have a file.

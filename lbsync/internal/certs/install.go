@@ -94,7 +94,7 @@ func (r *round) objection(site https.Site) string {
 	switch {
 	case r.hasExpired(site.Name):
 		return "the registry's certificate has expired"
-	case !https.IsValid(c.Leaf(), r.now):
+	case !c.Validity().Contains(r.now):
 		return "the registry's certificate is not valid yet; check this machine's clock"
 	case c.IsUploaded || current == nil || current.hasExpired(r.now) || current.sourceIn(r.state).IsRemoved:
 		return ""
@@ -195,7 +195,7 @@ func (r *round) substitute(site https.Site, key client.SiteKey) (*file, error) {
 		return nil, lacksKey
 	case current == nil || f.leaf().NotBefore.After(current.leaf().NotBefore):
 		return f, nil
-	case current.id == f.id && r.now.Before(https.OverdueAt(f.leaf())):
+	case current.id == f.id && r.now.Before(f.validity.OverdueAt()):
 		return nil, errSubstituted
 	}
 	return nil, lacksKey
@@ -226,7 +226,7 @@ func (r *round) put(site https.Site, f *file) {
 	r.files[f.Name] = f
 	delete(r.leaving, f.Name)
 	delete(r.failures, f.Name)
-	r.log.Info("certificate installed", "name", f.Name, "id", f.id, "expires", f.leaf().NotAfter)
+	r.log.Info("certificate installed", "name", f.Name, "id", f.id, "expires", f.validity.End)
 	if f.id != site.Certificate.ID() {
 		r.fail(site, errSubstituted)
 	}

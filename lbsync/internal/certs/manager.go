@@ -199,7 +199,7 @@ func (m *Manager) publish(p *plan) {
 }
 
 // Served returns the certificate that each expected name gets, and of several the one that expires first. It returns nil unless lbsync
-// installs them on this machine.
+// installs them on this machine. NotAfter is the end of the whole chain.
 func (m *Manager) Served() (all map[string]*x509.Certificate) {
 	for _, b := range m.balancers {
 		seen := b.seen.Load()

@@ -74,7 +74,7 @@ func (r *round) newPlan() *plan {
 
 func (r *round) hasExpired(name https.Name) bool {
 	site, _ := r.sites.Find(name)
-	return site.Certificate != nil && !r.now.Before(site.Certificate.Leaf().NotAfter)
+	return site.Certificate != nil && site.Certificate.Validity().HasEnded(r.now)
 }
 
 func (all files) sorted() (list []File) {
@@ -169,7 +169,7 @@ func (r *round) reviewAt() time.Time {
 	}
 	for _, f := range r.files {
 		if !f.hasExpired(r.now) {
-			at = timing.Earlier(at, f.leaf().NotAfter)
+			at = timing.Earlier(at, f.validity.End)
 		}
 	}
 	return at

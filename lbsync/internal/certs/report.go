@@ -65,16 +65,16 @@ func (b *Balancer) problem(p *plan) string {
 func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite) {
 	s := b.verifier.sightings[name]
 	if seen.report.IsStopped && b.outcome.IsConfigured && site.file.id != "" {
-		s = sighting{leaf: site.file.leaf(), id: site.file.id}
+		s = sighting{leaf: site.file.leaf(), validity: site.file.validity, id: site.file.id}
 	}
 	served := https.Served{ID: s.id, IsForeign: s.isForeign, Redirects: b.outcome.Redirects[name], Answers: b.outcome.Answers[name]}
 	served.Fault = cmp.Or(site.fault, b.faultOf(name, site, s))
 	if s.leaf != nil {
-		served.Overdue = https.OverdueAt(s.leaf).Unix()
-		served.Expires = s.leaf.NotAfter.Unix()
+		served.Overdue = s.validity.OverdueAt().Unix()
+		served.Expires = s.validity.End.Unix()
 		served.IsUntrusted = site.isUntrusted && s.id == site.file.id
 	}
-	if s.isForeign && !https.IsValid(s.leaf, time.Now()) {
+	if s.isForeign && !s.validity.Contains(time.Now()) {
 		served.IsForeign = false
 		served.Fault = "its configuration has a certificate of its own for this name, which has expired; renew or remove that"
 	}
@@ -82,7 +82,9 @@ func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite)
 		seen.report.Sites[name] = served
 	}
 	if site.isExpected && s.leaf != nil && slices.Contains(s.leaf.DNSNames, string(name)) {
-		seen.leaves[string(name)] = s.leaf
+		leaf := *s.leaf
+		leaf.NotAfter = s.validity.End
+		seen.leaves[string(name)] = &leaf
 	}
 	isComing := (site.isPending || s.isWrong()) && served.Fault == ""
 	seen.isLoaded = seen.isLoaded && !isComing

@@ -155,7 +155,7 @@ func (r *rig) trust(ca httpstest.Pair) {
 
 func (r *rig) pair(label string, ca httpstest.Pair, left time.Duration, names ...string) httpstest.Pair {
 	pair := ca.Issue(time.Now().Add(-9*day), time.Now().Add(left), names...)
-	r.labels[https.IDOf([]*x509.Certificate{pair.Cert})] = label
+	r.labels[https.IDOf(pair.Chain())] = label
 	return pair
 }
 
@@ -166,7 +166,7 @@ func (r *rig) store(dir string, pair httpstest.Pair) {
 }
 
 func keyOf(pair httpstest.Pair) client.SiteKey {
-	return client.SiteKey{PEM: string(pair.KeyPEM()), Chain: string(pair.CertPEM())}
+	return client.SiteKey{PEM: string(pair.KeyPEM()), Chain: string(pair.ChainPEM())}
 }
 
 // issue stores a certificate for a day, and publishes its name.

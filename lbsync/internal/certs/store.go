@@ -160,7 +160,7 @@ const reasonCovered = "is covered by a wildcard"
 func (r *round) whyObsolete(f *file) string {
 	site, _ := r.sites.Find(f.Name)
 	source := f.sourceIn(r.state)
-	hasValid := site.Certificate != nil && https.IsValid(site.Certificate.Leaf(), r.now)
+	hasValid := site.Certificate != nil && site.Certificate.Validity().Contains(r.now)
 	hasSuccessor := hasValid && !r.failures[f.Name].isFinal
 	wildcard := r.files[f.Name.Wildcard()]
 	switch {

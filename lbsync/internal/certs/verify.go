@@ -23,6 +23,7 @@ const (
 type sighting struct {
 	// leaf is nil for nothing.
 	leaf      *x509.Certificate
+	validity  https.Validity
 	id        string
 	isForeign bool
 
@@ -127,6 +128,7 @@ func (v *verifier) look(ctx context.Context, visitor *visitor, name https.Name, 
 	}
 	if len(chain) > 0 {
 		s.leaf = chain[0]
+		s.validity = https.ValidityOf(chain, nil)
 		s.id = https.IDOf(chain)
 		mayBePrevious := outcome.ReloadReason != "" || outcome.Refused[site.file.Name] != "" // An earlier lbsync may have installed it.
 		s.isForeign = !v.own[s.id] && (!mayBePrevious || previous.isForeign)

@@ -52,7 +52,11 @@ func (p *tlsPort) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if pair == nil {
 		return nil, errors.New("unreadable")
 	}
-	return &tls.Certificate{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}, nil
+	served := &tls.Certificate{PrivateKey: pair.Key}
+	for _, cert := range pair.Chain() {
+		served.Certificate = append(served.Certificate, cert.Raw)
+	}
+	return served, nil
 }
 
 func TestReportShowsWhatIsServed(t *testing.T) {
@@ -61,6 +65,7 @@ func TestReportShowsWhatIsServed(t *testing.T) {
 	previous := r.issue("previous", "a.test")
 	r.settle()
 	current := r.issue("current", "a.test")
+	expiredIssuer := staging.Certify(httpstest.NewCA("issuer"), time.Now().Add(-day))
 	for i, c := range []struct {
 		pair *httpstest.Pair
 		want string
@@ -71,6 +76,7 @@ func TestReportShowsWhatIsServed(t *testing.T) {
 		{&current, "current foreign:false fault:false loaded:true"},
 		{new(r.pair("own", staging, day, "a.test")), "own foreign:true fault:false loaded:true"},
 		{new(r.pair("expired", staging, -day, "a.test")), "expired foreign:false fault:true loaded:true"},
+		{new(r.pair("cut", expiredIssuer, day, "a.test")), "cut foreign:false fault:true loaded:true"},
 	} {
 		port.pair.Store(c.pair)
 		r.outlet.outcome.Process = fmt.Sprint("process ", i)

@@ -18,6 +18,8 @@ import (
 type Pair struct {
 	Cert *x509.Certificate
 	Key  crypto.Signer
+	// Intermediates follow it in a chain, its issuer first.
+	Intermediates []*x509.Certificate
 }
 
 // NewCA returns a root that is valid at any time that a test uses.
@@ -27,7 +29,7 @@ func NewCA(name string) Pair {
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	return Pair{template, key}.sign(template, key)
+	return Pair{Cert: template, Key: key}.sign(template, key)
 }
 
 // Issue returns a leaf that this CA has signed.
@@ -41,8 +43,35 @@ func (p Pair) Issue(start, end time.Time, names ...string) Pair {
 
 func (p Pair) sign(template *x509.Certificate, key crypto.Signer) Pair {
 	der := must(x509.CreateCertificate(rand.Reader, template, p.Cert, key.Public(), p.Key))
-	return Pair{must(x509.ParseCertificate(der)), key}
+	signed := Pair{Cert: must(x509.ParseCertificate(der)), Key: key}
+	if !https.IsSelfSigned(p.Cert) {
+		signed.Intermediates = p.Chain()
+	}
+	return signed
 }
+
+// Certify returns another CA with a certificate from this one: an intermediate, or a cross-signed root.
+func (p Pair) Certify(ca Pair, end time.Time) Pair {
+	template := *ca.Cert
+	template.NotAfter = end
+	return p.sign(&template, ca.Key)
+}
+
+// SelfSigned returns a leaf that is its own issuer.
+func (p Pair) SelfSigned() Pair {
+	template := *p.Cert
+	template.AuthorityKeyId = nil
+	template.RawIssuer = template.RawSubject
+	return Pair{Cert: &template, Key: p.Key}.sign(&template, p.Key)
+}
+
+// Chain returns the certificate and its intermediates.
+func (p Pair) Chain() []*x509.Certificate {
+	return append([]*x509.Certificate{p.Cert}, p.Intermediates...)
+}
+
+// ChainPEM returns the chain's file.
+func (p Pair) ChainPEM() []byte { return p.Stored(https.Origin{}).ChainPEM() }
 
 // CertPEM returns the certificate's file.
 func (p Pair) CertPEM() []byte {
@@ -57,7 +86,7 @@ func (p Pair) KeyPEM() []byte {
 // Stored returns the certificate as the registry would have it, with a key that nobody can decrypt.
 func (p Pair) Stored(origin https.Origin) *https.Certificate {
 	key := &pem.Block{Type: https.SealedKey, Bytes: []byte("sealed")}
-	return &https.Certificate{Chain: []*x509.Certificate{p.Cert}, Key: key, Origin: origin}
+	return &https.Certificate{Chain: p.Chain(), Key: key, Origin: origin}
 }
 
 func must[T any](value T, err error) T {
