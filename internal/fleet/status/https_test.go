@@ -158,6 +158,10 @@ var tlsEvents = map[string]func(c tlsCluster){
 	"expired-foreign":  func(c tlsCluster) { c.foreign(-1) },
 	"overdue-issuer":   func(c tlsCluster) { c.issueBelow(5) },
 	"expired-issuer":   func(c tlsCluster) { c.issueBelow(-1) },
+	"suspect": func(c tlsCluster) {
+		c.upload(shop, 60)
+		c.Uploaded[shop].Certificate.IsSuspect = true
+	},
 	"script": func(c tlsCluster) {
 		c.Account = "account"
 		c.Issued[shop].Certificate.Key.Type = https.ScriptKey
@@ -226,6 +230,9 @@ var tlsCases = []struct{ events, verdict, problem string }{
 	{"expired-upload due", "valid ok", ""},
 	{"new expired-upload unrouted", "expired degraded", "registry https rm shop.x.test"},
 	{"new expired-upload unrouted wildcard-route", "expired outage", "registry https set"},
+	{"new suspect", "valid ok", "Plain HTTP is not redirected for shop.x.test: the uploaded certificate is self-signed"},
+	{"new suspect no-redirect", "valid ok", ""},
+	{"suspect", "valid ok", ""},
 	{"new wildcard", "valid ok", ""},
 	{"expired-wildcard", "valid degraded", "for *.x.test has expired"},
 	{"new expired-wildcard", "expired outage", "for shop.x.test, *.x.test has expired"},

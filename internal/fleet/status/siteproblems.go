@@ -38,7 +38,7 @@ type siteFindings struct {
 }
 
 func (f *siteFindings) addSite(s *Site, hasVisitors bool) {
-	if s.State == SiteForeign || s.State == SiteValid && s.Error == "" {
+	if s.State == SiteForeign || s.State == SiteValid && s.Error == "" && !s.lacksRedirect() {
 		return
 	}
 	for _, fault := range f.faultsOf(s) {
@@ -104,9 +104,17 @@ func (s *Site) registryFault(now time.Time) siteFault {
 	case s.Error != "":
 		fault.severity = notice
 		fault.what = "Failed to renew the HTTPS certificate for %s, which is still valid"
+	case s.lacksRedirect():
+		fault.severity = notice
+		fault.what = "Plain HTTP is not redirected for %s"
+		fault.detail = "the uploaded certificate is self-signed, or lacks its intermediate"
+		fault.action = `Upload a complete chain from a CA. If visitors accept this one, repeat "registry https set" with --force.`
 	}
 	return fault
 }
+
+// lacksRedirect reports whether only a suspect upload keeps the name from being redirected.
+func (s *Site) lacksRedirect() bool { return s.Wanted.IsHeldBack && s.Wanted.Mode == https.On }
 
 // earlyEnd explains an end that the leaf does not show. It is empty for any other.
 func earlyEnd(c *https.Certificate) string {

@@ -43,6 +43,8 @@ type Origin struct {
 	IsUploaded bool   `json:"uploaded,omitempty"`
 	// IsForRoute is true if its renewal ends with the name's last route.
 	IsForRoute bool `json:"for_route,omitempty"`
+	// IsSuspect is true for an upload that is self-signed or lacks its intermediate, unless the operator has insisted on it.
+	IsSuspect bool `json:"suspect,omitempty"`
 	// HasSameEnd is true if its chain ends when the previous one did, as when the CA keeps an intermediate that is about to expire.
 	HasSameEnd bool `json:"same_end,omitempty"`
 }

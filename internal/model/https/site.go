@@ -28,6 +28,8 @@ type Site struct {
 	IsExpected bool
 	// Redirects is true if a load balancer that serves it should redirect plain HTTP.
 	Redirects bool
+	// IsHeldBack is true if nodes must not confirm it, because a redirect would send its visitors to a suspect certificate.
+	IsHeldBack bool
 }
 
 // Sites are sorted by name.
@@ -122,6 +124,7 @@ func (s *State) decide(site *Site, now time.Time) {
 	isForRoute := s.IsEnabled && site.routesAskForCertificate() && !isCovered && !issued.IsRemoved
 	site.IsManaged = (site.IsAdded || isForRoute) && s.CanOrder() && site.Name.CheckOrderable(s.CA) == nil
 	site.IsExpected = site.IsManaged || isUploaded || hasCertificate && len(site.Routes) > 0
+	site.IsHeldBack = isUploaded && site.Certificate.IsSuspect && !s.Confirmed[site.Name]
 	if hasCertificate && site.IsExpected && site.Mode == On {
 		site.Redirects = s.Confirmed[site.Name] || site.Certificate.IsFromScript()
 	}

@@ -54,6 +54,10 @@ type cluster struct {
 	took    time.Duration
 	// uploadedKey is the private key of the latest upload.
 	uploadedKey string
+	// files are what "set-files" uploads.
+	files []byte
+	// clockAhead is how far the node's clock is ahead of the command's.
+	clockAhead time.Duration
 }
 
 func inCluster(t *testing.T, name string, test func(*cluster)) {
@@ -99,7 +103,11 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	case r.Method == http.MethodPut || r.Method == http.MethodDelete:
 		c.written = append(c.written, strings.TrimPrefix(key, dirs.HTTPS+"/"))
 	}
-	return c.transport.RoundTrip(r)
+	resp, err := c.transport.RoundTrip(r)
+	if err == nil && c.clockAhead != 0 {
+		resp.Header.Set("Date", time.Now().Add(c.clockAhead).UTC().Format(http.TimeFormat))
+	}
+	return resp, err
 }
 
 func (c *cluster) check(err error) {
@@ -206,6 +214,8 @@ func (c *cluster) dispatch(o certs.Operator, line string) error {
 		return c.upload(o, publicCA, args[1:], force)
 	case "set-private":
 		return c.upload(o, privateCA, args[1:], force)
+	case "set-files":
+		return c.uploadFiles(o, c.files, force)
 	case "route":
 		router.HTTPS, _ = https.ParseMode(args[len(args)-1])
 		return router.Set(ctx, route.Name(args[1]), route.To(args[2]), !strings.Contains(line, "--check"))
@@ -220,7 +230,11 @@ func (c *cluster) dispatch(o certs.Operator, line string) error {
 func (c *cluster) upload(o certs.Operator, ca httpstest.Pair, names []string, force bool) error {
 	pair := ca.Issue(time.Now(), time.Now().Add(time.Hour), names...)
 	c.uploadedKey = string(pair.KeyPEM())
-	upload, err := certs.ReadUpload([]string{"-"}, bytes.NewReader(slices.Concat(pair.CertPEM(), pair.KeyPEM())))
+	return c.uploadFiles(o, slices.Concat(pair.CertPEM(), pair.KeyPEM()), force)
+}
+
+func (c *cluster) uploadFiles(o certs.Operator, files []byte, force bool) error {
+	upload, err := certs.ReadUpload([]string{"-"}, bytes.NewReader(files))
 	c.check(err)
 	roots := x509.NewCertPool()
 	roots.AddCert(publicCA.Cert)

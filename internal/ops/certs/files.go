@@ -7,6 +7,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
@@ -23,15 +24,19 @@ import (
 	"rollcall/internal/model/pki"
 )
 
-// maxFile leaves room for comments, and for a bundle of unrelated CAs.
-const maxFile = 1 << 20
+const (
+	// maxFile leaves room for comments, and for a bundle of unrelated CAs.
+	maxFile = 1 << 20
 
-// An Upload is a chain and its private key, which browsers and load balancers accept.
+	keyRemedy = "get a certificate with RSA of at least 2048 bits, or with ECDSA P-256 or P-384"
+)
+
+// An Upload is a leaf with its private key.
 type Upload struct {
-	chain  []*x509.Certificate
+	leaf   *x509.Certificate
 	keyPEM string
-	// unrelated is the number of certificates in the files that are not part of the chain.
-	unrelated int
+	// certs are all that the files have, with the leaf.
+	certs []*x509.Certificate
 }
 
 // ReadUpload takes a chain and a key from PEM files, in any order. The path "-" is the standard input.
@@ -49,7 +54,7 @@ func ReadUpload(paths []string, stdin io.Reader) (Upload, error) {
 			return Upload{}, fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	return found.upload(time.Now())
+	return found.upload()
 }
 
 func readFile(path string, from io.Reader) ([]byte, error) {
@@ -74,7 +79,7 @@ type contents struct {
 }
 
 // pemBlock also finds a block that is indented, or that follows a file without a final line break.
-var pemBlock = regexp.MustCompile(`(?s)-----BEGIN ([A-Z0-9 #]+)-----(.*?)-----END [A-Z0-9 #]+-----`)
+var pemBlock = regexp.MustCompile(`(?s)-----BEGIN ([A-Z0-9 #.]+)-----(.*?)-----END [A-Z0-9 #.]+-----`)
 
 func (c *contents) addFile(content []byte) error {
 	decoded := string(text.UTF8(content))
@@ -121,8 +126,8 @@ func (c *contents) addBlock(kind, body string) error {
 		return errors.New(`the chain is in PKCS #7 format; convert it with "openssl pkcs7 -print_certs -in FILE -out chain.pem"`)
 	case notBase64 != nil:
 		return fmt.Errorf("the block %q is damaged; copy the whole file again", kind)
-	case kind == "CERTIFICATE":
-		cert, err := x509.ParseCertificate(der)
+	case kind == "CERTIFICATE", kind == "TRUSTED CERTIFICATE", kind == "X509 CERTIFICATE":
+		cert, err := parseCertificate(der)
 		if err != nil {
 			return fmt.Errorf("invalid certificate: %w", err)
 		}
@@ -139,6 +144,15 @@ func (c *contents) addBlock(kind, body string) error {
 	return nil
 }
 
+// parseCertificate ignores the trust settings that OpenSSL appends to a TRUSTED CERTIFICATE.
+func parseCertificate(der []byte) (*x509.Certificate, error) {
+	var first asn1.RawValue
+	if _, err := asn1.Unmarshal(der, &first); err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(first.FullBytes)
+}
+
 // parseKey tries each format, because some programs label a key wrongly.
 func parseKey(der []byte) (crypto.Signer, error) {
 	if key, err := x509.ParsePKCS1PrivateKey(der); err == nil {
@@ -150,24 +164,27 @@ func parseKey(der []byte) (crypto.Signer, error) {
 	return pki.ParseKey(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-func (c *contents) upload(now time.Time) (Upload, error) {
+func (c *contents) upload() (Upload, error) {
 	leaf, key, err := c.findLeaf()
 	if err != nil {
 		return Upload{}, err
 	}
-	chain := c.chainOf(leaf, now)
-	if err := cmp.Or(checkLeaf(leaf, now), checkStrength(chain)); err != nil {
-		return Upload{}, err
-	}
 	keyPEM, err := encodeKey(key)
-	if err != nil {
-		return Upload{}, err
+	return Upload{leaf, keyPEM, c.certs}, err
+}
+
+// chainAt returns the chain to store, without the certificates that are not valid then. It fails if nobody would accept the chain.
+func (u Upload) chainAt(now time.Time) ([]*x509.Certificate, error) {
+	isInvalid := func(cert *x509.Certificate) bool { return !isValid(cert, now) }
+	chain := chainOf(u.leaf, slices.DeleteFunc(slices.Clone(u.certs), isInvalid))
+	if err := cmp.Or(checkLeaf(u.leaf, now), checkStrength(chain)); err != nil {
+		return nil, err
 	}
-	if size := len(pki.EncodeCerts(chain...)) + len(keyPEM); size > https.MaxUpload {
+	if size := len(pki.EncodeCerts(chain...)) + len(u.keyPEM); size > https.MaxUpload {
 		const format = "the chain and key have %d bytes, and the limit is %d; omit the root certificate, or use one with fewer names"
-		return Upload{}, fmt.Errorf(format, size, https.MaxUpload)
+		return nil, fmt.Errorf(format, size, https.MaxUpload)
 	}
-	return Upload{chain, keyPEM, len(c.certs) - len(chain)}, nil
+	return chain, nil
 }
 
 func encodeKey(key crypto.Signer) (string, error) {
@@ -202,12 +219,12 @@ func (c *contents) findLeaf() (leaf *x509.Certificate, key crypto.Signer, err er
 	return leaf, key, err
 }
 
-// chainOf returns the leaf and then the valid certificates that lead to it. A CA that is cross-signed has several.
-func (c *contents) chainOf(leaf *x509.Certificate, now time.Time) []*x509.Certificate {
+// chainOf returns the leaf and then the candidates that lead to it. A CA that is cross-signed has several.
+func chainOf(leaf *x509.Certificate, candidates []*x509.Certificate) []*x509.Certificate {
 	chain := []*x509.Certificate{leaf}
 	for i := 0; i < len(chain); i++ {
-		for _, cert := range c.certs {
-			if bytes.Equal(cert.RawSubject, chain[i].RawIssuer) && isValid(cert, now) && !slices.Contains(chain, cert) {
+		for _, cert := range https.IssuersOf(chain[i], candidates) {
+			if !slices.Contains(chain, cert) {
 				chain = append(chain, cert)
 			}
 		}
@@ -225,7 +242,7 @@ func checkLeaf(leaf *x509.Certificate, now time.Time) error {
 	case !now.Before(leaf.NotAfter):
 		return fmt.Errorf("the certificate expired at %s; get a new one", moment(leaf.NotAfter))
 	case !isValid(leaf, now):
-		return fmt.Errorf("the certificate is not valid before %s; upload it then, or check this machine's clock", moment(leaf.NotBefore))
+		return fmt.Errorf("the certificate is not valid before %s; upload it then, or check the nodes' clocks", moment(leaf.NotBefore))
 	case len(leaf.ExtKeyUsage) > 0 && !slices.ContainsFunc(leaf.ExtKeyUsage, isForServers):
 		return errors.New("the certificate is not for servers; get one with the extended key usage serverAuth")
 	}
@@ -234,16 +251,15 @@ func checkLeaf(leaf *x509.Certificate, now time.Time) error {
 
 // checkStrength refuses what browsers refuse, or OpenSSL at its usual security level.
 func checkStrength(chain []*x509.Certificate) error {
-	const remedy = "get a certificate with RSA of at least 2048 bits, or with ECDSA P-256 or P-384"
 	weakSignatures := []x509.SignatureAlgorithm{x509.MD5WithRSA, x509.SHA1WithRSA, x509.ECDSAWithSHA1}
 	for i, cert := range chain {
 		rsaKey, isRSA := cert.PublicKey.(*rsa.PublicKey)
 		ecKey, isECDSA := cert.PublicKey.(*ecdsa.PublicKey)
 		switch {
 		case isRSA && rsaKey.N.BitLen() < 2048, isECDSA && ecKey.Params().BitSize < 256:
-			return fmt.Errorf("the key of %q is too weak; %s", cert.Subject, remedy)
+			return fmt.Errorf("the key of %q is too weak; %s", cert.Subject, keyRemedy)
 		case i == 0 && !isRSA && !isECDSA:
-			return fmt.Errorf("browsers do not accept %s keys; %s", cert.PublicKeyAlgorithm, remedy)
+			return fmt.Errorf("browsers do not accept %s keys; %s", cert.PublicKeyAlgorithm, keyRemedy)
 		case slices.Contains(weakSignatures, cert.SignatureAlgorithm) && !https.IsSelfSigned(cert):
 			return fmt.Errorf("%q is signed with %s, which is too weak; ask your CA for SHA-256", cert.Subject, cert.SignatureAlgorithm)
 		}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -77,6 +78,9 @@ func TestReadUpload(t *testing.T) {
 		"bag attributes": {"Bag Attributes\n    localKeyID: 01\n" + chain + "Key Attributes: <No Attributes>\n" + key, "", whole},
 		"reversed":       {string(root.CertPEM()) + string(middle.CertPEM()) + leaf, key, "[leaf middle root]"},
 		"unrelated CA":   {string(other.CertPEM()) + chain, key, whole},
+		"trust settings": {block("TRUSTED CERTIFICATE", slices.Concat(pair.Cert.Raw, []byte{0x30, 0})) + string(middle.CertPEM()), key, whole},
+		"DH parameters":  {chain + block("X9.42 DH PARAMETERS", []byte{1}), key, whole},
+		"namesake":       {chain + string(root.Certify(httpstest.NewCA("middle"), middle.Cert.NotAfter).CertPEM()), key, whole},
 		"SEC 1": {
 			chain, block("EC PARAMETERS", []byte{6}) + block("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(ecKey.(*ecdsa.PrivateKey)))), whole,
 		},
@@ -115,8 +119,12 @@ func TestReadUpload(t *testing.T) {
 			paths = append(paths, "-")
 		}
 		upload, err := ReadUpload(paths, strings.NewReader(test.second))
+		var stored []*cert
+		if err == nil {
+			stored, err = upload.chainAt(time.Now())
+		}
 		var subjects []string
-		for _, c := range upload.chain {
+		for _, c := range stored {
 			subjects = append(subjects, c.Subject.CommonName)
 		}
 		if got := fmt.Sprint(subjects, err); !strings.Contains(got, test.want) || strings.Contains(got, secret) {

@@ -140,6 +140,8 @@ func judgeServing(s status.Site, b status.SiteBalancer) finding {
 		return finding{wait.Pending, "still redirects plain HTTP"}
 	case !wantsRedirect:
 		return finding{wait.Met, "serves HTTPS"}
+	case s.Wanted.IsHeldBack:
+		return finding{warning, "serves HTTPS, but " + isHeldBack}
 	case len(b.Lines) > 0:
 		return finding{warning, "serves HTTPS, but does not redirect plain HTTP" + seeLines}
 	case !s.Wanted.Redirects && slices.ContainsFunc(s.Balancers, holdsBack):

@@ -1,11 +1,11 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -13,37 +13,63 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/https"
 	"rollcall/internal/ops"
-	"rollcall/internal/security/sitekeys"
 )
 
-// Set stores an upload. Unless force is true, one that does not lead to the roots replaces no valid certificate that does.
+// Set stores an upload. Unless force is true, it refuses one that would provably break a site, and a suspect one begins no redirect.
 // A repeated upload is sealed again, because the stored key may be from the backup of another cluster.
 func (o Operator) Set(ctx context.Context, u Upload, roots *x509.CertPool, force bool) error {
 	v, err := o.readIfSupported(ctx) // A cluster that cannot seal the key may lack TLS, and must not get it.
 	if err != nil {
 		return err
 	}
-	sealed, err := o.seal(ctx, u.keyPEM)
+	chain, err := u.chainAt(v.now)
 	if err != nil {
 		return err
 	}
+	key, err := o.sealBlock(ctx, u.keyPEM)
+	if err != nil {
+		return err
+	}
+	found := v.vet(u, chain, roots)
+	origin := https.Origin{Stored: v.nextUploadTime(), IsUploaded: true, IsSuspect: found.isSuspect && !force}
+	c := &https.Certificate{Chain: chain, Key: key, Origin: origin}
+	p := v.planUpload(c)
+	if unused := len(u.certs) - len(chain); unused > 0 {
+		o.Printf("Warning:  left out %s: expired, or not part of the chain", text.Count(unused, "certificate"))
+	}
+	refusal := found.defect
+	if refusal == "" && found.distrust != "" {
+		refusal = v.objection(c, found.distrust, p.Names, roots)
+	}
+	if refusal != "" && !force {
+		return ops.Refuse("certificate not set: %s. Use --force to set it anyway", refusal)
+	}
+	o.warnOfUpload(c, found)
+	return o.apply(ctx, v, p)
+}
+
+func (o Operator) sealBlock(ctx context.Context, keyPEM string) (*pem.Block, error) {
+	sealed, err := o.seal(ctx, keyPEM)
+	if err != nil {
+		return nil, err
+	}
 	key, _ := pem.Decode([]byte(sealed))
 	if key == nil || key.Type != https.SealedKey {
-		return errors.New("failed to encrypt the private key: invalid response from the node")
+		return nil, errors.New("failed to encrypt the private key: invalid response from the node")
 	}
-	c := &https.Certificate{Chain: u.chain, Key: key, Origin: https.Origin{Stored: v.nextUploadTime(), IsUploaded: true}}
-	p := v.planUpload(c)
-	if u.unrelated > 0 {
-		o.Printf("Warning:  left out %s: expired, or not part of the chain", text.Count(u.unrelated, "certificate"))
+	return key, nil
+}
+
+func (o Operator) warnOfUpload(c *https.Certificate, found verdict) {
+	if reason := cmp.Or(found.defect, found.distrust); reason != "" {
+		o.Printf("Warning:  %s", reason)
 	}
-	if !sitekeys.IsTrusted(c.Chain, roots, v.now) {
-		if trusted := v.trusted(p.Names, roots); len(trusted) > 0 && !force {
-			const format = "certificate not set: it would replace a trusted one for %s, and %s. Use --force to set it anyway"
-			return ops.Refuse(format, list(trusted), whyUntrusted(c))
-		}
-		o.Printf("Warning:  %s", whyUntrusted(c))
+	if found.distrust != "" && !c.IsSuspect {
+		o.Printf("  If visitors do not trust it, end the redirect: registry route set NAME SERVICE --https no-redirect")
 	}
-	return o.apply(ctx, v, p)
+	if end := c.Validity().End; end.Before(c.Leaf().NotAfter) {
+		o.Printf("Warning:  an intermediate certificate expires at %s, before the site's own; upload a newer chain by then", moment(end))
+	}
 }
 
 // nextUploadTime is later than all uploads, whatever the clocks say, because the latest one wins.
@@ -69,11 +95,12 @@ func (v view) planUpload(c *https.Certificate) *plan {
 			continue
 		}
 		p.expect(goal{name: s.Name, upload: c.ID()})
-		if idOf(v.site(s.Name).Wanted.Certificate) == c.ID() {
+		previous := v.site(s.Name).Wanted
+		if idOf(previous.Certificate) == c.ID() && previous.IsHeldBack == s.Wanted.IsHeldBack {
 			p.Unchanged = append(p.Unchanged, s.Name)
 			p.remarks.add(s.Name, "has "+describe(s)+" (unchanged)")
 		} else {
-			p.remarks.add(s.Name, "gets "+describe(s)+"; "+redirection(s.Wanted.Mode))
+			p.remarks.add(s.Name, "gets "+describe(s)+"; "+redirectionOf(s.Wanted))
 		}
 	}
 	p.say("Uploads are not renewed: repeat this command with the next certificate.")
@@ -113,24 +140,4 @@ func (v view) stillServed(place https.Name, newer *https.Certificate) https.Name
 		}
 	}
 	return ""
-}
-
-// trusted returns the names whose visitors get a valid and trusted certificate.
-func (v view) trusted(names []https.Name, roots *x509.CertPool) (found []https.Name) {
-	for _, name := range names {
-		c := v.visited(name).Wanted.Certificate
-		if v.isValid(c) && sitekeys.IsTrusted(c.Chain, roots, v.now) {
-			found = append(found, name)
-		}
-	}
-	return found
-}
-
-func whyUntrusted(c *https.Certificate) string {
-	last := c.Chain[len(c.Chain)-1]
-	if https.IsSelfSigned(last) {
-		return fmt.Sprintf("this machine does not trust its CA %q, so browsers may refuse it", last.Issuer)
-	}
-	const causes = "an intermediate certificate is missing (use fullchain.pem), or the CA is private, such as a CDN's origin CA"
-	return fmt.Sprintf("this machine does not trust its issuer %q: %s", last.Issuer, causes)
 }

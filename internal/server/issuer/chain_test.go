@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/https"
 	"rollcall/internal/model/https/httpstest"
 )
 
@@ -33,5 +34,19 @@ func TestExpiringIntermediateCausesNoLoop(t *testing.T) {
 		last := c.certificate()
 		time.Sleep(time.Minute / 2)
 		c.expect(ca.orders.Load() == 4 && c.order().Error != "" && c.certificate().ID() == last.ID(), "an error for the expired chain")
+	})
+}
+
+func TestSuspectUploadIsNotConfirmed(t *testing.T) {
+	simulate(t, 1, func(c *cluster, ca *fakeCA) {
+		upload := ca.root.Issue(time.Now(), time.Now().Add(90*day), string(shop)).Stored(https.Origin{Stored: time.Now(), IsUploaded: true})
+		c.report("lb1", https.Served{ID: upload.ID(), Expires: upload.Validity().End.Unix()}, shop)
+		c.startAll(ca)
+		for _, isSuspect := range []bool{true, false} {
+			upload.IsSuspect = isSuspect
+			c.set(shop.Key(https.UploadedDir), upload.Text())
+			time.Sleep(time.Minute)
+			c.expect(c.state().Confirmed[shop] != isSuspect, "a redirect only to an upload that is not suspect")
+		}
 	})
 }

@@ -18,7 +18,8 @@ const (
 func (i *issuer) confirm(v *view) {
 	unconfirmed := map[https.Name]time.Time{}
 	for _, site := range v.sites {
-		if v.Confirmed[site.Name] || !site.IsExpected || site.Certificate == nil || !site.Certificate.Validity().Contains(v.now) {
+		isValid := site.Certificate != nil && site.Certificate.Validity().Contains(v.now)
+		if v.Confirmed[site.Name] || !site.IsExpected || !isValid || site.IsHeldBack {
 			continue
 		}
 		since, isKnown := i.unconfirmed[site.Name]
