@@ -162,6 +162,7 @@ var tlsEvents = map[string]func(c tlsCluster){
 		c.upload(shop, 60)
 		c.Uploaded[shop].Certificate.IsSuspect = true
 	},
+	"overdue-upload": func(c tlsCluster) { c.upload(shop, 20) },
 	"script": func(c tlsCluster) {
 		c.Account = "account"
 		c.Issued[shop].Certificate.Key.Type = https.ScriptKey
@@ -233,6 +234,8 @@ var tlsCases = []struct{ events, verdict, problem string }{
 	{"new suspect", "valid ok", "Plain HTTP is not redirected for shop.x.test: the uploaded certificate is self-signed"},
 	{"new suspect no-redirect", "valid ok", ""},
 	{"suspect", "valid ok", ""},
+	{"overdue-upload", "overdue degraded", "another certificate is ready, and takes over before then -> Upload a new one"},
+	{"new overdue-upload refused", "overdue degraded", "it is valid until 2033-06-07T03:33:20Z; NXDOMAIN"},
 	{"new wildcard", "valid ok", ""},
 	{"expired-wildcard", "valid degraded", "for *.x.test has expired"},
 	{"new expired-wildcard", "expired outage", "for shop.x.test, *.x.test has expired"},

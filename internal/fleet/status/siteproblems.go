@@ -14,6 +14,8 @@ import (
 
 const actionLbsyncLog = `Run "registry https ls", and "journalctl -u rollcall-lbsync" on the load balancer.`
 
+const hasSuccessor = "another certificate is ready, and takes over before then"
+
 // reasonPrefix is how much of a load balancer's reason identifies the cause. The rest names files, and is cut short among many faults.
 const reasonPrefix = 40
 
@@ -97,6 +99,10 @@ func (s *Site) registryFault(now time.Time) siteFault {
 	case now.After(c.Validity().OverdueAt()):
 		fault.what = "The HTTPS certificate for %s is overdue for renewal"
 		fault.detail = clauses("it is valid until "+c.Validity().End.UTC().Format(time.RFC3339), earlyEnd(c), fault.detail)
+		if s.Wanted.HasSuccessor {
+			fault.detail += "; " + hasSuccessor
+			fault.cause += hasSuccessor
+		}
 	case len(s.where(SiteBalancer.isUntrusted)) > 0:
 		fault.what = "The HTTPS certificate for %s is from an untrusted CA"
 		fault.detail = cmp.Or(fault.detail, s.Issuer)

@@ -18,6 +18,8 @@ type Site struct {
 	// Certificate is the one to serve, and Key is where the registry has it. It is nil for none, and has expired only if no other is valid.
 	Certificate *Certificate
 	Key         string
+	// HasSuccessor is true if another certificate is ready to take over before that one expires.
+	HasSuccessor bool
 	// Err says why a stored value is unusable.
 	Err error
 	// IsAdded is true if an operator has asked for its certificate by name, so that it needs no route.
@@ -67,8 +69,9 @@ func (s *State) Sites(routes route.Entries, now time.Time) Sites {
 	var all Sites
 	for _, name := range slices.Compact(names) {
 		site := Site{Name: name, Mode: s.ModeOf(name), Routes: routed[name], Err: cmp.Or(s.Uploaded[name].Err, s.Issued[name].Err)}
-		s.chooseCertificate(&site, slices.Concat(uploads[name], uploads[name.Wildcard()]), now)
-		s.decide(&site, now)
+		covering := slices.Concat(uploads[name], uploads[name.Wildcard()])
+		s.chooseCertificate(&site, covering, now)
+		s.decide(&site, covering, now)
 		all = append(all, site)
 	}
 	return all
@@ -98,28 +101,64 @@ func (s *State) uploadsByName() map[Name][]candidate {
 	return byName
 }
 
-// chooseCertificate takes the first valid one: an upload with the name, an uploaded wildcard, and then the CA's.
-func (s *State) chooseCertificate(site *Site, candidates []candidate, now time.Time) {
+// chooseCertificate takes the first valid one: an upload with the name, an uploaded wildcard, and then the CA's. One that is in its last
+// minutes gives way to the next.
+func (s *State) chooseCertificate(site *Site, uploads []candidate, now time.Time) {
+	candidates := uploads
 	if issued := s.Issued[site.Name].Certificate; issued != nil {
 		candidates = append(candidates, candidate{issued, site.Name.Key(IssuedDir)})
 	}
 	if len(candidates) == 0 {
 		return
 	}
-	firstValid := slices.IndexFunc(candidates, func(c candidate) bool { return c.Validity().Contains(now) })
-	chosen := candidates[max(firstValid, 0)]
+	isValid := func(c candidate) bool { return c.Validity().Contains(now) }
+	first := slices.IndexFunc(candidates, func(c candidate) bool { return isValid(c) && now.Before(c.handoverAt()) })
+	if first < 0 {
+		first = max(slices.IndexFunc(candidates, isValid), 0)
+	}
+	chosen := candidates[first]
 	site.Certificate = chosen.Certificate
 	site.Key = chosen.key
+	outlasts := func(c candidate) bool { return isValid(c) && c.Validity().End.After(chosen.Validity().End) }
+	site.HasSuccessor = slices.ContainsFunc(candidates[first+1:], outlasts)
 }
 
-func (s *State) decide(site *Site, now time.Time) {
+// maxHandover leaves time for an installation with a reload, and for visitors whose clocks are ahead.
+const maxHandover = 10 * time.Minute
+
+// handoverAt returns when a certificate gives way to another one. It is served for most of its time, however short that is.
+func (c *Certificate) handoverAt() time.Time {
+	end := c.Validity().End
+	return end.Add(-min(max(end.Sub(c.Stored), 0)/4, maxHandover))
+}
+
+// NextChange returns when the age of an upload next changes the result of [State.Sites], but at most the time latest.
+func (s *State) NextChange(now, latest time.Time) time.Time {
+	next := latest
+	for _, stored := range s.Uploaded {
+		c := stored.Certificate
+		if c == nil {
+			continue
+		}
+		for _, at := range []time.Time{c.Validity().OverdueAt(), c.handoverAt()} {
+			if at.After(now) && at.Before(next) {
+				next = at
+			}
+		}
+	}
+	return next
+}
+
+func (s *State) decide(site *Site, uploads []candidate, now time.Time) {
 	if site.Mode == Off {
 		return
 	}
 	issued := s.Issued[site.Name]
 	hasCertificate := site.Certificate != nil
 	isUploaded := hasCertificate && site.Certificate.IsUploaded
-	isCovered := isUploaded && site.Certificate.Validity().Contains(now)
+	// An operator's ACME client renews an upload before it is overdue. After that, the CA's certificate has to be ready in time.
+	isFresh := func(c candidate) bool { return c.Validity().Contains(now) && now.Before(c.Validity().OverdueAt()) }
+	isCovered := slices.ContainsFunc(uploads, isFresh)
 	site.IsAdded = !issued.IsRemoved && (s.Added[site.Name] || issued.Certificate != nil && !issued.Certificate.IsForRoute)
 	isForRoute := s.IsEnabled && site.routesAskForCertificate() && !isCovered && !issued.IsRemoved
 	site.IsManaged = (site.IsAdded || isForRoute) && s.CanOrder() && site.Name.CheckOrderable(s.CA) == nil

@@ -42,6 +42,7 @@ func describe(site https.Site) string {
 
 func TestSiteDecisions(t *testing.T) {
 	upload := https.Origin{Stored: today, IsUploaded: true}
+	ending := testCA.Issue(onDay(-60), today.Add(9*time.Minute), string(wildcard))
 	var (
 		script       = keys{https.EmailKey: "ops@example.com", https.CAKey: https.LetsEncrypt}
 		enabled      = keys{https.EmailKey: "ops@example.com", https.CAKey: https.LetsEncrypt, https.EnabledKey: https.Yes}
@@ -57,6 +58,10 @@ func TestSiteDecisions(t *testing.T) {
 		uploaded     = keys{shop.Key(https.UploadedDir): stored(upload, 30, string(shop))}
 		covered      = keys{wildcard.Key(https.UploadedDir): stored(upload, 30, string(wildcard))}
 		coverExpired = keys{wildcard.Key(https.UploadedDir): stored(upload, -1, string(wildcard))}
+		coverOverdue = keys{wildcard.Key(https.UploadedDir): stored(upload, 19, string(wildcard))}
+		ownOverdue   = keys{shop.Key(https.UploadedDir): stored(upload, 19, string(shop))}
+		lastMinutes  = keys{wildcard.Key(https.UploadedDir): ending.Stored(https.Origin{Stored: onDay(-60), IsUploaded: true}).Text()}
+		justUploaded = keys{wildcard.Key(https.UploadedDir): ending.Stored(upload).Text()}
 		domainOff    = keys{wildcard.Key(https.ModesDir): "off"}
 	)
 	mode := func(mode https.Mode) keys { return keys{shop.Key(https.ModesDir): string(mode)} }
@@ -83,6 +88,14 @@ func TestSiteDecisions(t *testing.T) {
 		{"another name's certificate", []keys{enabled, routed, misplaced}, "managed expected invalid"},
 		{"a wildcard", []keys{enabled, routed, issued, covered}, "uploaded/*.example.com expected"},
 		{"an exact upload", []keys{routed, covered, uploaded}, "uploaded/shop.example.com expected"},
+		{"an overdue wildcard", []keys{enabled, routed, coverOverdue}, "uploaded/*.example.com managed expected"},
+		{"before enable", []keys{script, routed, coverOverdue}, "uploaded/*.example.com expected"},
+		{"with its own ACME client", []keys{enabled, routed, ownClient, coverOverdue}, "uploaded/*.example.com expected"},
+		{"an overdue upload below a wildcard", []keys{enabled, routed, ownOverdue, covered}, "uploaded/shop.example.com expected"},
+		{"a successor that waits", []keys{enabled, routed, coverOverdue, issued}, "uploaded/*.example.com managed expected"},
+		{"the last minutes", []keys{enabled, routed, lastMinutes, issued}, "certs/shop.example.com managed expected"},
+		{"without a successor", []keys{enabled, routed, lastMinutes}, "uploaded/*.example.com managed expected"},
+		{"an upload for minutes", []keys{enabled, routed, justUploaded, issued}, "uploaded/*.example.com managed expected"},
 		{"an expired wildcard", []keys{enabled, routed, coverExpired}, "uploaded/*.example.com managed expected"},
 		{"its replacement", []keys{enabled, routed, coverExpired, issued}, "certs/shop.example.com managed expected"},
 	} {

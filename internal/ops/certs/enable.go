@@ -73,10 +73,12 @@ func (o Operator) Enable(ctx context.Context, email, ca string) error {
 // addManaged expects a certificate for each managed name, and says which routes get none.
 func (p *plan) addManaged(next view) {
 	for _, s := range next.sites {
-		switch {
+		switch c := s.Wanted.Certificate; {
+		case s.Wanted.IsManaged && !s.Wanted.IsAdded && next.isValid(c) && c.IsUploaded: // Its visitors do not wait for the CA.
+			p.remarks.add(s.Name, "gets a certificate, which takes over before its upload expires")
 		case s.Wanted.IsManaged:
 			p.expectIssued(next, s.Name)
-		case len(s.Wanted.Routes) > 0 && !next.isValid(s.Wanted.Certificate):
+		case len(s.Wanted.Routes) > 0 && !next.isValid(c):
 			p.remarks.add(s.Name, "gets no certificate: "+next.whyUnmanaged(s.Wanted))
 		}
 	}

@@ -139,3 +139,13 @@ func TestUploadIsJudgedByTheClustersClock(t *testing.T) {
 		c.run("set-files", 1, "expired at")
 	})
 }
+
+func TestEnableAwaitsNoSuccessor(t *testing.T) {
+	t.Parallel()
+	inCluster(t, "of an overdue upload", func(c *cluster) {
+		c.addRoute()
+		c.files = filesOf(publicCA.Issue(inDays(-80), inDays(10), string(shop)))
+		c.run("set-files", 0, "")
+		c.run("enable --wait "+caURL, 0, "takes over before its upload expires")
+	})
+}

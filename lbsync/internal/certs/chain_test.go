@@ -31,3 +31,31 @@ func TestIntermediateEndsFirst(t *testing.T) {
 		r.want("a.test=issued>")
 	})
 }
+
+func TestUploadHandsOverBeforeItsEnd(t *testing.T) {
+	play(t, "at the times that it plans", func(r *rig) {
+		r.publish("a.test")
+		r.upload("own", 11*day, "a.test")
+		sleepUntil := func(left time.Duration) {
+			at := r.manager.Served()["a.test"].NotAfter.Add(-left)
+			time.Sleep(time.Until(at) - time.Second)
+			r.want("a.test=own>")
+			time.Sleep(time.Until(r.manager.plan.Load().reviewAt))
+			if !time.Now().Equal(at) {
+				r.t.Errorf("the next round is at %v, want %v", time.Now(), at)
+			}
+		}
+		r.settle()
+		sleepUntil(5 * day)
+		r.settle()
+		if len(r.outlet.goal.Challenges) != 1 {
+			r.t.Error("it answers no challenge for an overdue upload")
+		}
+		r.store(https.IssuedDir, r.pair("issued", trusted, 90*day, "a.test"))
+		sleepUntil(10 * time.Minute)
+		r.want("a.test=issued>")
+		if pause := time.Until(r.manager.plan.Load().reviewAt); pause != reviewInterval {
+			r.t.Errorf("the next round is in %v", pause)
+		}
+	})
+}

@@ -163,7 +163,7 @@ func (r *round) planSite(name https.Name, n note) plannedSite {
 }
 
 func (r *round) reviewAt() time.Time {
-	at := r.now.Add(reviewInterval)
+	at := r.state.NextChange(r.now, r.now.Add(reviewInterval))
 	for _, failed := range r.failures {
 		at = timing.Earlier(at, failed.retryAt)
 	}
