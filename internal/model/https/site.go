@@ -32,6 +32,9 @@ type Site struct {
 	Redirects bool
 	// IsHeldBack is true if nodes must not confirm it, because a redirect would send its visitors to a suspect certificate.
 	IsHeldBack bool
+
+	// hasUpload is true if some upload covers the name, even if the CA's certificate has taken over.
+	hasUpload bool
 }
 
 // Sites are sorted by name.
@@ -70,6 +73,7 @@ func (s *State) Sites(routes route.Entries, now time.Time) Sites {
 	for _, name := range slices.Compact(names) {
 		site := Site{Name: name, Mode: s.ModeOf(name), Routes: routed[name], Err: cmp.Or(s.Uploaded[name].Err, s.Issued[name].Err)}
 		covering := slices.Concat(uploads[name], uploads[name.Wildcard()])
+		site.hasUpload = len(covering) > 0
 		s.chooseCertificate(&site, covering, now)
 		s.decide(&site, covering, now)
 		all = append(all, site)
@@ -176,8 +180,17 @@ func (s Site) routesAskForCertificate() bool {
 	return slices.ContainsFunc(s.Routes, isOperators) && !slices.ContainsFunc(s.Routes, isChallenge)
 }
 
-// IsFor reports whether a load balancer with some limits has the site: it does unless it refuses all of its routes.
+// IsFor reports whether a load balancer with some limits has the site. One that refuses all of its routes does not, so that it needs
+// nothing of an internal name. But an uploaded or added certificate needs no route, so only a route for the whole name takes that away:
+// the default backend may serve the rest.
 func (s Site) IsFor(limits route.Limits) bool {
 	isAllowed := func(r route.Route) bool { return limits.Check(r) == route.Fault{} }
-	return len(limits) == 0 || len(s.Routes) == 0 || slices.ContainsFunc(s.Routes, isAllowed)
+	if len(limits) == 0 || len(s.Routes) == 0 || slices.ContainsFunc(s.Routes, isAllowed) {
+		return true
+	}
+	// Any host can ask for a route, so a host's counts only where the limits leave out the domain itself.
+	takesName := func(r route.Route) bool {
+		return r.Name.Path() == "" && (!r.FromHost || limits.Check(r).Reason == route.OtherDomain)
+	}
+	return (s.hasUpload || s.IsAdded) && !slices.ContainsFunc(s.Routes, takesName)
 }

@@ -40,6 +40,22 @@ func describe(site https.Site) string {
 	return strings.TrimSpace(strings.Join(words, " "))
 }
 
+// shopOf returns the site that some keys make of the shop.
+func shopOf(parts []keys) https.Site {
+	values := keys{}
+	for _, part := range parts {
+		maps.Copy(values, part)
+	}
+	var routes route.Entries
+	for key, value := range values {
+		if relative, isRoute := strings.CutPrefix(key, dirs.Routes+"/"); isRoute {
+			routes = routes.Set(route.ParseEntry(relative, value))
+		}
+	}
+	site, _ := https.NewState(values, nil).Sites(routes, today).Find(shop)
+	return site
+}
+
 func TestSiteDecisions(t *testing.T) {
 	upload := https.Origin{Stored: today, IsUploaded: true}
 	ending := testCA.Issue(onDay(-60), today.Add(9*time.Minute), string(wildcard))
@@ -99,19 +115,44 @@ func TestSiteDecisions(t *testing.T) {
 		{"an expired wildcard", []keys{enabled, routed, coverExpired}, "uploaded/*.example.com managed expected"},
 		{"its replacement", []keys{enabled, routed, coverExpired, issued}, "certs/shop.example.com managed expected"},
 	} {
-		values := keys{}
-		for _, part := range c.keys {
-			maps.Copy(values, part)
-		}
-		var routes route.Entries
-		for key, value := range values {
-			if relative, isRoute := strings.CutPrefix(key, dirs.Routes+"/"); isRoute {
-				routes = routes.Set(route.ParseEntry(relative, value))
-			}
-		}
-		site, _ := https.NewState(values, nil).Sites(routes, today).Find(shop)
-		if got := describe(site); got != c.want {
+		if got := describe(shopOf(c.keys)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestWhichLoadBalancersHaveASite(t *testing.T) {
+	var (
+		enabled    = keys{https.EmailKey: "ops@example.com", https.CAKey: https.LetsEncrypt, https.EnabledKey: https.Yes}
+		uploaded   = keys{shop.Key(https.UploadedDir): stored(https.Origin{Stored: today, IsUploaded: true}, 30, string(shop))}
+		added      = keys{shop.Key(https.AddedDir): https.Yes}
+		whole      = keys{route.Name(shop).Key(): "blog"}
+		path       = keys{route.Name(shop + "/blog").Key(): "blog"}
+		hostsWhole = keys{route.Name(shop).HostKey(): "blog"}
+		hostsPath  = keys{route.Name(shop + "/blog").HostKey(): "blog"}
+		anyRoute   = route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
+		onlyWeb    = route.Limits{{Domains: []string{"*"}, Services: []string{"web"}}}
+		elsewhere  = route.Limits{{Domains: []string{"other.test"}, Services: []string{"*"}}}
+	)
+	for name, c := range map[string]struct {
+		keys   []keys
+		limits route.Limits
+		want   bool
+	}{
+		"an allowed route":              {[]keys{enabled, whole}, anyRoute, true},
+		"an upload without a route":     {[]keys{uploaded}, elsewhere, true},
+		"a host's path below an upload": {[]keys{uploaded, hostsPath}, anyRoute, true},
+		"a host's claim to its name":    {[]keys{uploaded, hostsWhole}, anyRoute, true},
+		"an internal path":              {[]keys{uploaded, path}, elsewhere, true},
+		"an internal path, added":       {[]keys{enabled, added, path}, onlyWeb, true},
+		"an internal name":              {[]keys{enabled, whole}, onlyWeb, false},
+		"an internal name with a path":  {[]keys{enabled, path}, elsewhere, false},
+		"an internal name with uploads": {[]keys{uploaded, whole, path}, onlyWeb, false},
+		"a host's internal name, added": {[]keys{enabled, added, hostsWhole}, elsewhere, false},
+	} {
+		site := shopOf(c.keys)
+		if site.Name != shop || site.IsFor(c.limits) != c.want {
+			t.Errorf("%s: got %t for %q", name, !c.want, site.Name)
 		}
 	}
 }
