@@ -37,7 +37,7 @@ func issueForMonth(ca httpstest.Pair, name string) httpstest.Pair {
 func (s *securedSite) upload(t *testing.T, pair httpstest.Pair, flags string) {
 	t.Helper()
 	n := s.Nodes[0]
-	must(t, n.Write("chain.pem", string(pair.CertPEM())), n.Write("key.pem", string(pair.KeyPEM())))
+	must(t, n.Write("chain.pem", string(pair.ChainPEM())), n.Write("key.pem", string(pair.KeyPEM())))
 	s.run(t, "https set "+n.Path("chain.pem")+" "+n.Path("key.pem")+" "+flags)
 }
 
