@@ -69,7 +69,7 @@ func (f facts) backOff(failures int, failingFor time.Duration) time.Duration {
 	}
 	longest := day
 	if f.current.leaf != nil {
-		longest = min(day, max(f.current.leaf.NotAfter.Sub(f.now).Abs()/8, f.scaled(time.Hour, 20)))
+		longest = min(day, max(f.current.end().Sub(f.now).Abs()/8, f.scaled(time.Hour, 20)))
 	}
 	return min(max(9*min(failingFor, day), shortest), longest)
 }

@@ -78,7 +78,7 @@ func (i *issuer) gather(v *view, s *session) []facts {
 		f := v.factsOf(name, i.Name)
 		f.now = now
 		f.current.advice = i.advisor.adviceFor(f.current.id)
-		if f.exemption == "" && f.current.ca == v.CA && now.Before(f.current.leaf.NotAfter) {
+		if f.exemption == "" && f.current.ca == v.CA && now.Before(f.current.end()) {
 			advised = append(advised, f.current)
 		}
 		if s.identity == v.identity() {

@@ -107,7 +107,7 @@ func (f facts) failed(o https.Order, why failure) https.Order {
 	case f.now.Before(f.current.usualRenewal()):
 		o.RetryAt = f.current.usualRenewal()
 	default:
-		o.RetryAt = earlier(f.now.Add(7*day), f.current.leaf.NotAfter)
+		o.RetryAt = earlier(f.now.Add(7*day), f.current.end())
 	}
 	if why.isUnreachable && f.mayHaveMetRestart(o) {
 		return f.withoutError(o)
