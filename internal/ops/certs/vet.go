@@ -93,13 +93,15 @@ func (u Upload) brokenLink(roots *x509.CertPool, now time.Time) string {
 // objection returns why an untrusted upload must not replace what the visitors of some names get now. It is empty for no reason.
 func (v view) objection(c *https.Certificate, distrust string, names []https.Name, roots *x509.CertPool) string {
 	var trusted, complete []https.Name
+	isSelfSigned := https.IsSelfSigned(c.Leaf())
 	for _, name := range names {
 		site := v.visited(name).Wanted
 		switch previous := site.Certificate; {
 		case !v.isValid(previous):
 		case sitekeys.IsTrusted(previous.Chain, roots, v.now):
 			trusted = append(trusted, name)
-		case site.Redirects && len(c.Chain) == 1 && hasIntermediateOf(previous, c.Leaf()):
+		case !site.Redirects || len(c.Chain) > 1:
+		case hasIntermediateOf(previous, c.Leaf()), isSelfSigned && !https.IsSelfSigned(previous.Leaf()):
 			complete = append(complete, name)
 		}
 	}
