@@ -8,10 +8,19 @@ import (
 )
 
 // explain says why the frontend of "registry join" lacks the lines.
-func explain(f frontend, dir certs.Dir, cause error, outcome *certs.Outcome) {
+func explain(c configuration, f frontend, dir certs.Dir, cause error, outcome *certs.Outcome) {
 	outcome.Advice = fmt.Sprintf("lbsync cannot add the lines for HTTPS to %s: %v; correct that or add them yourself, then reload HAProxy",
 		f.file.Path, cause)
-	outcome.Lines = allLines(dir, f.binds)
+	outcome.Lines = printedLines(c, f, dir)
+}
+
+// printedLines returns the lines for a frontend without HTTPS. The operator pastes them there, so the global line is in a comment.
+func printedLines(c configuration, f frontend, dir certs.Dir) []string {
+	lines := allLines(dir, f.binds)
+	if c.hasWindow() {
+		return lines
+	}
+	return append(lines, "# HAProxy before 3.1 also needs this line in its global section, or distant uploads are slow:", "#     "+windowLine)
 }
 
 // advise says what to add to a configuration that lbsync does not edit.
@@ -29,8 +38,11 @@ func advise(c configuration, f frontend, dir certs.Dir, generated string) (advic
 		return fmt.Sprintf(`HAProxy has its own certificates; append "crt %s" to %s, %s`, dir.Certs(), c.binds[withTLS].Place(), step),
 			ruleLines(dir)
 	}
-	if i := slices.IndexFunc(c.binds, bind.hasHTTPSPort); i >= 0 {
-		return c.binds[i].Place() + " uses port 443; free it or choose another address, " + step, allLines(dir, f.binds)
+	if !c.hasWindow() {
+		step += fmt.Sprintf("; before HAProxy 3.1, first add %q to the global section", windowLine)
 	}
-	return "HAProxy does not use the registry's certificates; " + step, allLines(dir, f.binds)
+	if i := slices.IndexFunc(c.binds, bind.hasHTTPSPort); i >= 0 {
+		return c.binds[i].Place() + " uses port 443; free it or choose another address, " + step, printedLines(c, f, dir)
+	}
+	return "HAProxy does not use the registry's certificates; " + step, printedLines(c, f, dir)
 }

@@ -57,8 +57,8 @@ func (e *editor) configure(ctx context.Context, goal certs.Goal, latest reload, 
 	case !f.isJoined || slices.ContainsFunc(c.binds, bind.hasHTTPSPort) || c.fileWith(string(goal.Dir)+"/") != "":
 		outcome.Advice, outcome.Lines = advise(c, f, goal.Dir, e.haproxy.Generated)
 	default:
-		if err := e.insert(ctx, f, goal, outcome.Process); err != nil {
-			explain(f, goal.Dir, err, outcome)
+		if err := e.insert(ctx, c, f, goal, outcome.Process); err != nil {
+			explain(c, f, goal.Dir, err, outcome)
 			return nil
 		}
 		e.asked = time.Now()
@@ -67,7 +67,7 @@ func (e *editor) configure(ctx context.Context, goal certs.Goal, latest reload, 
 	return nil
 }
 
-func (e *editor) insert(ctx context.Context, f frontend, goal certs.Goal, process string) error {
+func (e *editor) insert(ctx context.Context, c configuration, f frontend, goal certs.Goal, process string) error {
 	switch {
 	case strings.Contains(f.file.Text, strictPromise) && !goal.IsOptedIn:
 		return errors.New(`nobody has run "registry https enable"`)
@@ -79,7 +79,7 @@ func (e *editor) insert(ctx context.Context, f frontend, goal certs.Goal, proces
 	if err := tryHTTPSPort(ctx, f.binds); err != nil {
 		return err
 	}
-	err := f.replace(f.withBlock(goal.Dir), func(draft string) error { return e.check(ctx, f.file.Path, draft) })
+	err := f.replace(f.withLines(c, goal.Dir), func(draft string) error { return e.check(ctx, f.file.Path, draft) })
 	if err != nil {
 		e.failure = failure{err: err, until: time.Now().Add(checkPause), process: process, text: f.file.Text}
 	}
@@ -104,7 +104,7 @@ func (e *editor) awaitReload(ctx context.Context, f frontend, goal certs.Goal, l
 		}
 		return nil
 	}
-	text := strings.Replace(f.file.Text, f.block(goal.Dir), "", 1)
+	text := f.withoutLines(goal.Dir)
 	if err := f.replace(text, func(string) error { return nil }); err != nil {
 		return fmt.Errorf("delete the lines for HTTPS from %s, or HAProxy may not start: %w; %w", f.file.Path, cause, err)
 	}
@@ -114,7 +114,7 @@ func (e *editor) awaitReload(ctx context.Context, f frontend, goal certs.Goal, l
 		e.failure = failure{err: cause, until: time.Now().Add(reloadPause), process: outcome.Process, text: text}
 	}
 	*outcome = certs.Outcome{Process: outcome.Process}
-	explain(f, goal.Dir, cause, outcome)
+	explain(readConfiguration(e.haproxy.Files()), f, goal.Dir, cause, outcome)
 	return nil
 }
 

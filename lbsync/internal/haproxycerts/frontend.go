@@ -23,6 +23,8 @@ const (
 	strictPromise = "lbsync never changes it."
 
 	blockHeader = `# HTTPS, added by lbsync. You can edit these lines. Before you delete them all, set "https: false" in lbsync.yaml.`
+	// indentedLine begins a line of a section.
+	indentedLine = "\n    "
 )
 
 // A frontend is the one for visitors' plain HTTP. It is zero if there is none.
@@ -51,12 +53,16 @@ func findFrontend(c configuration) (found frontend) {
 
 // block returns the text that lbsync inserts.
 func (f frontend) block(dir certs.Dir) string {
-	const newLine = "\n    "
-	return newLine + blockHeader + newLine + strings.Join(allLines(dir, f.binds), newLine) + "\n\n"
+	return indentedLine + blockHeader + indentedLine + strings.Join(allLines(dir, f.binds), indentedLine) + "\n\n"
 }
 
-// withBlock returns the file with the lines for HTTPS before the first HTTP rule, so that no rule denies a challenge.
-func (f frontend) withBlock(dir certs.Dir) string {
+// globalSection returns the text that lbsync inserts above the frontend.
+func globalSection() string {
+	return "# For HTTPS, added by lbsync. You can edit these lines.\nglobal" + indentedLine + strings.Join(GlobalLines(), indentedLine) + "\n\n"
+}
+
+// withLines returns the file with the lines for HTTPS. The block precedes the first HTTP rule, so that no rule denies a challenge.
+func (f frontend) withLines(c configuration, dir certs.Dir) string {
 	previous := f.section.Head
 	for _, l := range f.section.Lines {
 		if slices.Contains([]string{"http-request", "redirect", "use_backend", "default_backend"}, l.Words[0]) {
@@ -68,7 +74,16 @@ func (f frontend) withBlock(dir certs.Dir) string {
 	}
 	rows := slices.Collect(strings.Lines(f.file.Text))
 	rows[0] = strings.Replace(rows[0], strictPromise, Promise, 1)
-	return strings.Join(slices.Insert(rows, previous.Number, f.block(dir)), "")
+	rows = slices.Insert(rows, previous.Number, f.block(dir))
+	if !c.hasWindow() {
+		rows = slices.Insert(rows, f.section.Head.Number-1, globalSection())
+	}
+	return strings.Join(rows, "")
+}
+
+// withoutLines returns the file without what [frontend.withLines] has inserted.
+func (f frontend) withoutLines(dir certs.Dir) string {
+	return strings.NewReplacer(f.block(dir), "", globalSection(), "").Replace(f.file.Text)
 }
 
 // replace gives the file a new text if check accepts its draft. The mode, the owner and symbolic links stay.

@@ -11,6 +11,20 @@ import (
 // site is the sample expression for the request's name, without a port.
 const site = "var(txn.rc_site)"
 
+// windowLine lets a visitor upload 1 MiB in each round trip of HTTP/2, in place of 64 KiB. A larger window would do harm: while a host
+// reads an upload slowly, the other requests of the same connection wait behind a whole window of it.
+const windowLine = "tune.h2.initial-window-size 1048576"
+
+// GlobalLines returns the lines for the global section. The chart's are generated from them.
+func GlobalLines() []string {
+	return []string{
+		"# Keep distant uploads by HTTP/2 fast. Later versions size this window themselves.",
+		".if version_before(3.1)",
+		windowLine,
+		".endif",
+	}
+}
+
 func tlsOptions(dir certs.Dir) string {
 	return "ssl crt " + dir.Certs() + " strict-sni alpn h2,http/1.1"
 }
