@@ -87,5 +87,7 @@ func frontendTemplates(t *testing.T, file string) string {
 func httpsTemplates() string {
 	lines := withoutComments(strings.Join(haproxycerts.Lines(podDir+"/https"), "\n"))
 	maps := slices.Compact(regexp.MustCompile(`[\w/]+\.map`).FindAllString(lines, -1))
-	return define("https", strings.Replace(lines, "bind :443", "bind {{ . }}", 1)) + define("httpsMaps", maps...)
+	global := withoutComments(strings.Join(haproxycerts.GlobalLines(), "\n"))
+	frontend := strings.Replace(lines, "bind :443", "bind {{ . }}", 1)
+	return define("httpsGlobal", global) + define("https", frontend) + define("httpsMaps", maps...)
 }

@@ -81,6 +81,7 @@ frontend {{ if $secure }}rollcall.http{{ else if hasKey .Values.balancer.service
     {{- if include "rollcall.httpsRules" . }}
     ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
     ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
+    {{- include "rollcall.joined.httpsGlobal" . | nindent 4 }}
     {{- end }}
 
 defaults

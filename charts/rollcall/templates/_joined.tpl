@@ -85,6 +85,12 @@ backend rollcall.unavailable
     http-request redirect code 307 prefix //%[req.fhdr(host)] if { stopping }
 {{- end -}}
 
+{{- define "rollcall.joined.httpsGlobal" -}}
+.if version_before(3.1)
+tune.h2.initial-window-size 1048576
+.endif
+{{- end -}}
+
 {{- define "rollcall.joined.https" -}}
 bind {{ . }} ssl crt /run/rollcall/https/certs strict-sni alpn h2,http/1.1
 http-request set-var(txn.rc_site) req.fhdr(host),lower,field(1,:/),rtrim(.)

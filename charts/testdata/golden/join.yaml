@@ -160,6 +160,9 @@ data:
         stats socket /run/rollcall/admin.sock mode 600 level admin
         ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
         ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
+        .if version_before(3.1)
+        tune.h2.initial-window-size 1048576
+        .endif
 
     defaults
         mode http
@@ -404,7 +407,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 1973f3dbe631d931c060fef513e68bf5ad36d4378e086b4c40410b0d9f4772c5
+        checksum/config: ef99fd39b1691cac187ec56e6ad533c2396bf1de4c4328dda1ff5855d60bf5b3
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -344,6 +344,9 @@ data:
         stats socket /run/rollcall/admin.sock mode 600 level admin
         ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
         ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
+        .if version_before(3.1)
+        tune.h2.initial-window-size 1048576
+        .endif
 
     defaults
         mode http
@@ -683,7 +686,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: cb221ef852522e64e74cd68bbcf9db45cca3856f8d1c8d132b4c047bd5c593c2
+        checksum/config: 7c0e6eb6ce4846e15a087f843de6fc4d1276691f7184dd741e87ae3804b99af2
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false
