@@ -141,7 +141,8 @@ func (a *advisor) adviseCertificate(name https.Name) {
 	if !listens {
 		lines = a.listenLines(target)
 	}
-	if len(target.block.Find("http2")) == 0 && a.knowsHTTP2Directive() {
+	needsDirective := len(target.block.Find("http2")) == 0 && a.knowsHTTP2Directive()
+	if needsDirective {
 		lines = append(lines, "http2 on;")
 	}
 	if !target.hasCopies {
@@ -149,6 +150,9 @@ func (a *advisor) adviseCertificate(name https.Name) {
 	}
 	if len(lines) > 0 {
 		a.add("At the top of the server block", target.block, lines...)
+	}
+	if !listens || needsDirective {
+		a.adviseHTTP2(target.block)
 	}
 	a.adviseDeletions(target)
 	a.adviseHeader([]*nginxconf.Directive{target.block, a.http})
@@ -187,14 +191,14 @@ func (a *advisor) listenLines(target match) (lines []string) {
 // listenLine returns nothing if the server block has the line, and only needs to be the default.
 func (a *advisor) listenLine(target match, host string, plain *nginxconf.Directive) []string {
 	words := []string{"listen", strings.TrimPrefix(host+":443", ":"), "ssl"}
-	if !a.knowsHTTP2Directive() {
-		words = append(words, "http2")
-	}
 	isSame := func(address string) bool {
 		otherHost, port := splitAddress(address)
 		return otherHost == host && port == 443
 	}
 	i := slices.IndexFunc(a.secure, func(port nginxroutes.Port) bool { return isSame(port.Address()) })
+	if i < 0 && !a.knowsHTTP2Directive() { // The parameter applies to all server blocks of a port.
+		words = append(words, "http2")
+	}
 	for _, option := range []string{"proxy_protocol", "ipv6only=off"} {
 		if i < 0 && slices.Contains(plain.Words, option) { // An existing port keeps its options.
 			words = append(words, option)
