@@ -50,9 +50,22 @@ func (b *Balancer) observe(ctx context.Context, p *plan) *observation {
 	for name, site := range p.sites {
 		b.addSite(seen, name, site)
 	}
+	if b.outcome.ReloadReason != "" && !r.IsStopped {
+		b.addRemoved(r, p)
+	}
 	needsOperator := !b.outcome.IsConfigured && b.outcome.Advice != ""
 	seen.isLoaded = seen.isLoaded || needsOperator
 	return seen
+}
+
+// addRemoved keeps the certificates that have left the plan in a report, because visitors get them until the reload has ended.
+func (b *Balancer) addRemoved(r *https.Report, p *plan) {
+	for name, served := range cmp.Or(b.seen.Load(), &observation{}).report.Sites {
+		isRemoved := p.sites[name].file.id == "" && r.Sites[name].ID == ""
+		if isRemoved && served.ID != "" {
+			r.Sites[name] = served
+		}
+	}
 }
 
 func (b *Balancer) problem(p *plan) string {

@@ -108,6 +108,17 @@ func TestNewCertificateCountsAfterTheReload(t *testing.T) {
 	r.want("a.test=current>")
 }
 
+func TestRemovalCountsAfterTheReload(t *testing.T) {
+	r := newRig(t)
+	r.upload("own", day, "a.test")
+	r.want("a.test=own")
+	r.outlet.outcome.ReloadReason = "fewer files"
+	r.values[https.UploadedDir+"/a.test"] = https.Removed
+	r.want("a.test=own")
+	r.outlet.outcome.ReloadReason = ""
+	r.want("")
+}
+
 func TestTimeWithoutLinesIsNoFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVerifier()
