@@ -58,7 +58,8 @@ func (f frontend) block(dir certs.Dir) string {
 
 // globalSection returns the text that lbsync inserts above the frontend.
 func globalSection() string {
-	return "# For HTTPS, added by lbsync. You can edit these lines.\nglobal" + indentedLine + strings.Join(GlobalLines(), indentedLine) + "\n\n"
+	const head = "# For HTTPS, added by lbsync. You can edit these lines.\nglobal"
+	return head + indentedLine + strings.Join(GlobalLines(), indentedLine) + "\n\n"
 }
 
 // withLines returns the file with the lines for HTTPS. The block precedes the first HTTP rule, so that no rule denies a challenge.
