@@ -101,6 +101,7 @@ acl rc_stays path_beg /.well-known/acme-challenge/
 http-request redirect prefix https://%[var(txn.rc_site)] code 308 if !rc_stays { var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m str yes } || !rc_stays !{ var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m found } { var(txn.rc_site),regsub(^[a-z0-9_-]+,*),map(/run/rollcall/https/redirects.map) -m str yes }
 http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }
 http-request set-header X-Forwarded-Proto https if { ssl_fc }
+http-response del-header Content-Length if { ssl_fc } { status 204 }
 {{- end -}}
 
 {{- define "rollcall.joined.httpsMaps" -}}

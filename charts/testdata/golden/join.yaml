@@ -189,6 +189,7 @@ data:
         http-request redirect prefix https://%[var(txn.rc_site)] code 308 if !rc_stays { var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m str yes } || !rc_stays !{ var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m found } { var(txn.rc_site),regsub(^[a-z0-9_-]+,*),map(/run/rollcall/https/redirects.map) -m str yes }
         http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }
         http-request set-header X-Forwarded-Proto https if { ssl_fc }
+        http-response del-header Content-Length if { ssl_fc } { status 204 }
         mode http
         http-request del-header ^((x.)?(original.)?forwarded(.for)?|(.+[^a-z])?(client|real|connecting).ip)$ -m reg
         option forwardfor
@@ -407,7 +408,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: ef99fd39b1691cac187ec56e6ad533c2396bf1de4c4328dda1ff5855d60bf5b3
+        checksum/config: 60690a16d14ac5b4bb990dc0617b276cbb2c93bc823662ca3d3ce166ee9dce4f
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -373,6 +373,7 @@ data:
         http-request redirect prefix https://%[var(txn.rc_site)] code 308 if !rc_stays { var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m str yes } || !rc_stays !{ var(txn.rc_site),map(/run/rollcall/https/redirects.map) -m found } { var(txn.rc_site),regsub(^[a-z0-9_-]+,*),map(/run/rollcall/https/redirects.map) -m str yes }
         http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }
         http-request set-header X-Forwarded-Proto https if { ssl_fc }
+        http-response del-header Content-Length if { ssl_fc } { status 204 }
         mode http
         http-request del-header ^((x.)?(original.)?forwarded(.for)?|(.+[^a-z])?(client|real|connecting).ip)$ -m reg
         option forwardfor
@@ -686,7 +687,7 @@ spec:
         app.kubernetes.io/instance: rc
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 7c0e6eb6ce4846e15a087f843de6fc4d1276691f7184dd741e87ae3804b99af2
+        checksum/config: f214a13e194f00772c74a2c570d80b81b24837f32377957b7b1590f9db2eb2bb
     spec:
       serviceAccountName: rc-rollcall
       automountServiceAccountToken: false

@@ -49,6 +49,8 @@ func ruleLines(dir certs.Dir) []string {
 		"# With TLS, hosts learn the scheme from HAProxy, never from the visitor.",
 		"http-request del-header ^(forwarded|x.forwarded.(proto|protocol|scheme|ssl))$ -m reg if { ssl_fc }",
 		"http-request set-header X-Forwarded-Proto https if { ssl_fc }",
+		"# Clients of HTTP/2 refuse a 204 that announces a body, as some frameworks send it.",
+		"http-response del-header Content-Length if { ssl_fc } { status 204 }",
 	})
 }
 

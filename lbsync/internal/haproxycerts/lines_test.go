@@ -174,6 +174,26 @@ func TestRoutesAndRetriesByHTTP2(t *testing.T) {
 	r.expect("https://a.test/flaky", "200 a.test[https] []")
 }
 
+// curl accepts such a response by HTTP/1.1, and refuses it by HTTP/2.
+func TestNoContentHasNoLength(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.setHosts(r.host(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err == nil {
+			fmt.Fprint(conn, "HTTP/1.1 204 No Content\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+			conn.Close()
+		}
+	}))
+	r.put("a.test", issue("a.test"))
+	r.start().applyByReload()
+	response := r.send(must(http.NewRequest(http.MethodDelete, "https://a.test/", nil)))
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusNoContent || response.Header.Get("Content-Length") != "" {
+		t.Errorf("got %s with %v", response.Status, response.Header)
+	}
+}
+
 func TestGRPC(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
