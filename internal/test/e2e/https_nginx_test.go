@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,12 +34,7 @@ func TestHTTPSWithNginx(t *testing.T) {
 
 	var lines []string
 	readLines := func() bool {
-		var list struct{ Balancers []struct{ Lines []string } }
-		must(t, json.Unmarshal([]byte(run("https ls -o json")), &list))
-		lines = nil
-		for _, one := range list.Balancers {
-			lines = append(lines, one.Lines...)
-		}
+		lines = printedLines(t, site)
 		return len(lines) > 0
 	}
 	pollSlowly(t, time.Minute, "the lines are printed", readLines)

@@ -58,7 +58,7 @@ type tlsVisitor struct {
 	roots *x509.CertPool
 }
 
-func (v tlsVisitor) get(ctx context.Context, url string, header http.Header) (*http.Response, error) {
+func (v tlsVisitor) client() *http.Client {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ip, port, _ := net.SplitHostPort(v.bind)
 		if _, asked, _ := net.SplitHostPort(addr); asked == "443" {
@@ -66,14 +66,18 @@ func (v tlsVisitor) get(ctx context.Context, url string, header http.Header) (*h
 		}
 		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(ip, port))
 	}
+	config := &tls.Config{RootCAs: v.roots}
+	transport := &http.Transport{DialContext: dial, TLSClientConfig: config, ForceAttemptHTTP2: true, DisableKeepAlives: true}
+	return &http.Client{Transport: transport}
+}
+
+func (v tlsVisitor) get(ctx context.Context, url string, header http.Header) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
 	req.Header = header
-	config := &tls.Config{RootCAs: v.roots}
-	transport := &http.Transport{DialContext: dial, TLSClientConfig: config, ForceAttemptHTTP2: true, DisableKeepAlives: true}
-	return (&http.Client{Transport: transport}).Do(req)
+	return v.client().Do(req)
 }
 
 // visit returns the leaf if a URL leads to the page by HTTPS and HTTP/2.

@@ -14,6 +14,12 @@ var httpsMutants = []mutant{
 	{"https: a staging certificate replaces a trusted one", "lbsync/internal/certs/install.go",
 		"case r.trust.has(current) &&",
 		"case false &&"},
+	{"https: a removal counts before the reload", "lbsync/internal/certs/report.go",
+		`if isRemoved && served.ID != "" {`,
+		`if isRemoved && served.ID == "never" {`},
+	{"https: a location with headers of its own passes Upgrade on", "lbsync/internal/nginxcerts/http2.go",
+		"a.adviseInnerBlocks(server, repeated)",
+		"a.adviseInnerBlocks(server, nil)"},
 	{"https: an order undoes a removal", "internal/server/issuer/job.go",
 		"if value != j.from.files[key].Value {",
 		`if value == "never" {`},
@@ -61,5 +67,6 @@ var httpsMutants = []mutant{
 var httpsTests = [][]string{
 	{"./internal/model/https"},
 	{"./internal/ops/certs", "./internal/fleet/status", "./lbsync/internal/certs"},
+	{"./lbsync/internal/nginxcerts", "-run", "^TestUpgradeHeader$"},
 	{"./internal/server/issuer"},
 }
