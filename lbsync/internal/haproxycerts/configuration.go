@@ -100,11 +100,6 @@ func (c configuration) hasGlobal(word string) bool {
 	return slices.ContainsFunc(c.global, func(l haproxyconf.Line) bool { return slices.Contains(l.Words, word) })
 }
 
-// hasWindow reports whether the size of the visitors' HTTP/2 window is set.
-func (c configuration) hasWindow() bool {
-	return c.hasGlobal("tune.h2.initial-window-size") || c.hasGlobal("tune.h2.fe.initial-window-size")
-}
-
 func (c configuration) hasDirectory(dir certs.Dir) bool {
 	return slices.ContainsFunc(c.binds, func(b bind) bool { return slices.Contains(b.paths("crt"), dir.Certs()) })
 }
@@ -138,6 +133,11 @@ func (c configuration) listeners(dir certs.Dir) []certs.Listener {
 		}
 	}
 	return append(ours, others...)
+}
+
+// hasWindow reports whether the size of the visitors' HTTP/2 window is set.
+func (c configuration) hasWindow() bool {
+	return c.hasGlobal("tune.h2.initial-window-size") || c.hasGlobal("tune.h2.fe.initial-window-size")
 }
 
 // bufferSize returns tune.bufsize in bytes.
