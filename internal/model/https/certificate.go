@@ -132,10 +132,17 @@ func NamesOf(leaf *x509.Certificate) (names []Name) {
 }
 
 // Lists reports whether a leaf has exactly that name.
-func Lists(leaf *x509.Certificate, name Name) bool { return slices.Contains(NamesOf(leaf), name) }
+func Lists(leaf *x509.Certificate, name Name) bool {
+	return slices.ContainsFunc(leaf.DNSNames, func(listed string) bool {
+		if !strings.EqualFold(strings.TrimSuffix(listed, "."), string(name)) { // Parsing hundreds of names for each of them is slow.
+			return false
+		}
+		parsed, err := ParseName(listed)
+		return err == nil && parsed == name
+	})
+}
 
 // Covers reports whether a leaf has a name, or its wildcard.
 func Covers(leaf *x509.Certificate, name Name) bool {
-	names := NamesOf(leaf)
-	return slices.Contains(names, name) || slices.Contains(names, name.Wildcard())
+	return Lists(leaf, name) || Lists(leaf, name.Wildcard())
 }
