@@ -113,10 +113,10 @@ func (b *Balancer) takesPart(i invitation) bool {
 	return b.isConfigured.Load() || i.hasToken || i.isOptedIn && len(b.o.Report.Limits) > 0
 }
 
-// mayUse reports whether the driver's own files may still refer to a name's file.
+// mayUse reports whether the driver's own files may still refer to a name's own file.
 func (b *Balancer) mayUse(name https.Name) bool {
 	goal := b.synced.Load()
-	return goal == nil || goal.has(name)
+	return goal == nil || goal.pathOf(name) == goal.Dir.File(name)
 }
 
 func (b *Balancer) run(ctx context.Context) {
@@ -211,9 +211,10 @@ func (b *Balancer) guessListeners(ctx context.Context) (all []Listener) {
 
 // syncInOrder ends the redirects to files that are leaving before it takes these away.
 func (b *Balancer) syncInOrder(ctx context.Context, goal Goal, leaving []File) (Outcome, error) {
-	if len(leaving) > 0 {
+	ending := slices.DeleteFunc(b.withSharers(leaving), func(f File) bool { return goal.has(f.Name) })
+	if len(ending) > 0 {
 		first := goal
-		first.Files = slices.Concat(goal.Files, leaving)
+		first.Files = slices.Concat(goal.Files, ending)
 		slices.SortFunc(first.Files, func(a, b File) int { return cmp.Compare(a.Name, b.Name) })
 		outcome, err := b.outlet.Sync(ctx, first)
 		if err != nil {
@@ -221,6 +222,22 @@ func (b *Balancer) syncInOrder(ctx context.Context, goal Goal, leaving []File) (
 		}
 	}
 	return b.outlet.Sync(ctx, goal)
+}
+
+// withSharers returns a copy of some files, with the names that have shared them in the latest Sync.
+func (b *Balancer) withSharers(own []File) []File {
+	all := slices.Clone(own)
+	isListed := map[string]bool{}
+	for _, f := range own {
+		isListed[f.Path] = true
+	}
+	previous := cmp.Or(b.synced.Load(), &Goal{})
+	for _, f := range previous.Files {
+		if isListed[f.Path] && f.Path != previous.Dir.File(f.Name) {
+			all = append(all, f)
+		}
+	}
+	return all
 }
 
 func (b *Balancer) syncProblem() string {
@@ -248,8 +265,8 @@ func (l *lockedOutlet) Sync(ctx context.Context, goal Goal) (Outcome, error) {
 	return l.outlet.Sync(ctx, goal)
 }
 
-func (l *lockedOutlet) NamedIn(path string) string {
+func (l *lockedOutlet) ReadUsers(dir Dir) Users {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.outlet.NamedIn(path)
+	return l.outlet.ReadUsers(dir)
 }

@@ -31,7 +31,9 @@ type file struct {
 	validity https.Validity
 	// upload is its key in the registry if an operator has uploaded it.
 	upload string
-	// stamp is zero while the disk lacks this content.
+	// shares is the name whose file has the certificate. It is empty if the name has its own.
+	shares https.Name
+	// stamp is zero while the name's own file lacks this content.
 	stamp stamp
 }
 

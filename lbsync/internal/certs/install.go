@@ -38,6 +38,30 @@ var errSubstituted = errors.New("the node has another certificate")
 // backoff returns a pause that is as long as the trouble has lasted.
 func backoff(since time.Time) time.Duration { return min(max(time.Since(since), minRetry), maxRetry) }
 
+// installDue fetches, checks and writes each certificate once, for the first of its names. The others share the result.
+func (r *round) installDue(ctx context.Context) {
+	due := r.shareInstalled(r.due())
+	var firsts https.Sites
+	firstByKey := map[string]https.Name{}
+	for _, site := range due {
+		if firstByKey[site.Key] == "" {
+			firstByKey[site.Key] = site.Name
+			firsts = append(firsts, site)
+		}
+	}
+	for batch := range slices.Chunk(firsts, batchSize) {
+		if ctx.Err() == nil {
+			r.install(ctx, batch)
+		}
+	}
+	for _, site := range r.shareInstalled(due) {
+		failed, hasFailed := r.failures[firstByKey[site.Key]]
+		if hasFailed {
+			r.failures[site.Name] = failed
+		}
+	}
+}
+
 // due returns the sites whose certificates should be installed now.
 func (r *round) due() (due []https.Site) {
 	previous := r.failures
@@ -79,8 +103,7 @@ func (r *round) needsFile(site https.Site) bool {
 	if https.Lists(site.Certificate.Leaf(), site.Name) {
 		return r.takes(site) || site.Name.IsWildcard() && r.takesBelow(site.Name)
 	}
-	f := r.files[site.Name]
-	return f != nil && r.namedIn(f) != ""
+	return r.files[site.Name] != nil && r.namedIn(site.Name) != ""
 }
 
 func (r *round) takesBelow(wildcard https.Name) bool {
@@ -150,7 +173,7 @@ func (r *round) openKeys(ctx context.Context, sites https.Sites) map[string]clie
 		key, err := r.token.Open(site.Certificate)
 		if err == nil {
 			keys[site.Key] = client.SiteKey{PEM: string(key)}
-		} else if !slices.Contains(missing, site.Key) {
+		} else {
 			missing = append(missing, site.Key)
 		}
 	}

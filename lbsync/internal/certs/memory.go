@@ -30,6 +30,8 @@ type note struct {
 	IsExpected  bool   `json:"expected,omitempty"`
 	Redirects   bool   `json:"redirect,omitempty"`
 	Answers     bool   `json:"acme,omitempty"`
+	// Shares is the name whose file has its certificate, if it has no file of its own.
+	Shares https.Name `json:"shares,omitempty"`
 }
 
 func (d Dir) memoryPath() string { return filepath.Join(string(d), "state.json") }

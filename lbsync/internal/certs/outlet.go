@@ -14,17 +14,18 @@ import (
 // A Dir has a machine's files for HTTPS, usually /etc/rollcall/https. The load balancer starts with them, without the registry.
 type Dir string
 
-// Certs returns the directory that has nothing but a file for each name.
+// Certs returns the directory that has nothing but the certificates' files.
 func (d Dir) Certs() string { return filepath.Join(string(d), "certs") }
 
-// File returns the path of a name's chain and key. A wildcard's is _.example.com.pem.
+// File returns the path of a name's own file, which it may not need. A wildcard's is _.example.com.pem.
 func (d Dir) File(name https.Name) string {
 	return filepath.Join(d.Certs(), strings.Replace(string(name), "*", "_", 1)+".pem")
 }
 
-// A File is a checked chain with its key, which is on the disk.
+// A File is a name's checked chain with its key, which is on the disk.
 type File struct {
-	Name  https.Name
+	Name https.Name
+	// Path may be the own file of another name that gets the same certificate.
 	Path  string
 	PEM   []byte
 	Chain []*x509.Certificate
@@ -33,7 +34,7 @@ type File struct {
 // A Goal is what a load balancer should do. Its lists are sorted by name.
 type Goal struct {
 	Dir Dir
-	// Files are all that it should serve. Those that have left the list are still on the disk, and are deleted after the Sync.
+	// Files has one for each name to serve. Those that have left the list are still on the disk, and are deleted after the Sync.
 	Files []File
 	// Redirects says whether plain HTTP is redirected. A name that is missing follows its wildcard, and otherwise is not.
 	Redirects map[https.Name]bool
@@ -60,7 +61,7 @@ type Outcome struct {
 	Lines        []string
 	// Listeners are where this machine reaches its TLS ports for visitors, also those with only the operator's certificates.
 	Listeners []Listener
-	// Loaded are the files that it runs. Refused has its words about those that it does not accept.
+	// Loaded are the names whose files it runs. Refused has its words about those that it does not accept.
 	Loaded  map[https.Name]bool
 	Refused map[https.Name]string
 	// Redirects and Answers have the goal's names for which these are in effect. Thumbprint is what it answers with.
@@ -83,6 +84,10 @@ type Outlet interface {
 	// Sync writes the driver's own files below the directory, and makes the running load balancer match the goal. It is called after each
 	// change and reload, and every few seconds, so it costs little without a change. It is never called in a cluster without HTTPS.
 	Sync(ctx context.Context, goal Goal) (Outcome, error)
-	// NamedIn returns the operator's file that names a path, so that the load balancer would not start without it; empty for none.
-	NamedIn(path string) string
+	// ReadUsers reads the configuration once, for any number of paths in [Dir.Certs].
+	ReadUsers(dir Dir) Users
 }
+
+// Users returns the operator's file that names a path, so that the load balancer would not start without it; empty for none. The path need
+// not exist.
+type Users func(path string) string

@@ -104,10 +104,11 @@ func (r *round) newNotes() map[https.Name]note {
 		}
 		notes[site.Name] = n
 	}
-	for _, all := range []files{r.files, r.leaving} {
+	for _, all := range []files{r.leaving, r.files} {
 		for name, f := range all {
 			n := notes[name]
 			n.Upload = f.upload
+			n.Shares = f.shares
 			notes[name] = n
 		}
 	}
@@ -118,6 +119,7 @@ func (r *round) newNotes() map[https.Name]note {
 func (r *round) keptNotes() map[https.Name]note {
 	notes := map[https.Name]note{}
 	for name, n := range r.memory.Notes {
+		n.Shares = ""
 		n.Answers = n.Answers && !r.state.IsUsed()
 		n.Redirects = n.Redirects && r.state.ModeOf(name) == https.On
 		if n.Answers || r.isLost(name) {
@@ -177,12 +179,18 @@ func (r *round) reviewAt() time.Time {
 
 // asksForSame reports whether two goals need the same of a load balancer.
 func (g Goal) asksForSame(other Goal) bool {
-	isSame := func(a, b File) bool { return a.Name == b.Name && slices.Equal(a.PEM, b.PEM) }
+	isSame := func(a, b File) bool { return a.Name == b.Name && a.Path == b.Path && slices.Equal(a.PEM, b.PEM) }
 	return slices.EqualFunc(g.Files, other.Files, isSame) && maps.Equal(g.Redirects, other.Redirects) &&
 		slices.Equal(g.Challenges, other.Challenges) && g.Thumbprint == other.Thumbprint && g.IsOptedIn == other.IsOptedIn
 }
 
-func (g Goal) has(name https.Name) bool {
-	_, isFound := slices.BinarySearchFunc(g.Files, name, func(f File, name https.Name) int { return cmp.Compare(f.Name, name) })
-	return isFound
+func (g Goal) has(name https.Name) bool { return g.pathOf(name) != "" }
+
+// pathOf returns an empty text for a name without a file.
+func (g Goal) pathOf(name https.Name) string {
+	i, isFound := slices.BinarySearchFunc(g.Files, name, func(f File, name https.Name) int { return cmp.Compare(f.Name, name) })
+	if !isFound {
+		return ""
+	}
+	return g.Files[i].Path
 }

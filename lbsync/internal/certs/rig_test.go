@@ -65,13 +65,17 @@ type fakeOutlet struct {
 	err     error
 	rejects map[https.Name]string
 	named   string
+	checked int // how many drafts
 }
 
-func (f *fakeOutlet) Check(context.Context, []File) (map[https.Name]string, error) {
+func (f *fakeOutlet) Check(_ context.Context, drafts []File) (map[https.Name]string, error) {
+	f.checked += len(drafts)
 	return f.rejects, nil
 }
 
-func (f *fakeOutlet) NamedIn(path string) string {
+func (f *fakeOutlet) ReadUsers(Dir) Users { return f.namedIn }
+
+func (f *fakeOutlet) namedIn(path string) string {
 	if filepath.Base(path) == f.named {
 		return "site.conf"
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,7 +22,7 @@ type store struct {
 	dir    Dir
 	memory memory
 	trust  trust
-	// files should be served. Those that are leaving are deleted when no load balancer has them any more.
+	// files should be served. Those that are leaving are their names' own, and are deleted when no load balancer has them any more.
 	files, leaving files
 	failures       map[https.Name]failure
 	// hasDir is true if the latest round had the directory. isLockedOut is true if that was deleted, and its parent is read-only.
@@ -51,18 +52,16 @@ type round struct {
 
 	faults  map[https.Name]string
 	diskErr error
+	users   []Users // nil until the round needs them
 }
 
 func (r *round) run(ctx context.Context) *plan {
 	r.createDir()
 	r.deleteLeft()
-	for batch := range slices.Chunk(r.due(), batchSize) {
-		if ctx.Err() == nil {
-			r.install(ctx, batch)
-		}
-	}
+	r.installDue(ctx)
 	r.dropObsolete()
-	r.repair()
+	r.assignPaths()
+	r.writeMissing()
 	r.setAsideDamaged()
 	p := r.newPlan()
 	r.noteDisk(r.memory.save(r.dir))
@@ -97,6 +96,7 @@ func (s *store) scan() {
 			known.stamp = stamp{}
 		}
 	}
+	s.recallShares()
 }
 
 // adoptRedirects continues the work of rollcall-https, which has redirected each name with a file.
@@ -107,10 +107,10 @@ func (s *store) adoptRedirects() {
 	}
 }
 
-// repair writes damaged files again. The load balancer would not start with one.
-func (r *round) repair() {
+// writeMissing writes the files that are damaged, or that a name has begun to need. The load balancer would not start without them.
+func (r *round) writeMissing() {
 	for _, f := range r.files {
-		if f.stamp != (stamp{}) {
+		if f.shares != "" || f.stamp != (stamp{}) {
 			continue
 		}
 		_, err := r.dir.draft(f)
@@ -126,13 +126,14 @@ func (r *round) repair() {
 func (r *round) setAsideDamaged() {
 	for _, name := range r.dir.names() {
 		_, isOwn := r.memory.Notes[name]
-		f := &file{File: File{Path: r.dir.File(name)}}
-		if r.files[name] != nil || !isDamaged(f.Path, isOwn) || r.namedIn(f) != "" {
+		path := r.dir.File(name)
+		isInUse := r.files[name] != nil && r.files[name].shares == ""
+		if isInUse || !isDamaged(path, isOwn) || r.namedIn(name) != "" {
 			continue
 		}
-		aside := filepath.Join(string(r.dir), filepath.Base(f.Path)+".damaged")
-		r.log.Warn("moving a damaged certificate file", "file", f.Path, "to", aside)
-		r.noteDisk(r.dir.write("rename", func() error { return os.Rename(f.Path, aside) }))
+		aside := filepath.Join(string(r.dir), filepath.Base(path)+".damaged")
+		r.log.Warn("moving a damaged certificate file", "file", path, "to", aside)
+		r.noteDisk(r.dir.write("rename", func() error { return os.Rename(path, aside) }))
 	}
 }
 
@@ -143,14 +144,21 @@ func (r *round) dropObsolete() {
 		if reason == "" {
 			continue
 		}
-		user := r.namedIn(f)
+		user := r.namedIn(name)
 		if user == "" {
 			r.log.Info("certificate removed", "name", name, "reason", reason)
-			r.leaving[name] = f
+			r.retire(f)
 			delete(r.files, name)
 		} else if reason != reasonCovered {
-			r.faults[name] = "the certificate " + reason + ", but is still in use; delete " + f.Path + " from " + user
+			r.faults[name] = "the certificate " + reason + ", but is still in use; delete " + r.dir.File(name) + " from " + user
 		}
+	}
+}
+
+// retire has a name's own file deleted, if there is one.
+func (r *round) retire(f *file) {
+	if f.shares == "" && stampOf(f.Path) != (stamp{}) {
+		r.leaving[f.Name] = f
 	}
 }
 
@@ -189,7 +197,8 @@ func (r *round) isExpected(name https.Name) bool {
 // shadows reports whether HAProxy might prefer a file to a valid one. It takes the names from the certificate, and exact ones win.
 func (r *round) shadows(f *file) bool {
 	isValid := func(other *file) bool { return other != nil && !other.hasExpired(r.now) }
-	return slices.ContainsFunc(https.NamesOf(f.leaf()), func(name https.Name) bool {
+	return slices.ContainsFunc(f.leaf().DNSNames, func(listed string) bool {
+		name := https.Name(strings.ToLower(listed))
 		return isValid(r.files[name]) || isValid(r.files[name.Wildcard()])
 	})
 }
@@ -200,7 +209,7 @@ func (r *round) deleteLeft() {
 		if slices.ContainsFunc(r.balancers, func(b *Balancer) bool { return b.mayUse(name) }) {
 			continue
 		}
-		if r.namedIn(f) != "" { // The operator has added it meanwhile.
+		if r.namedIn(name) != "" { // The operator has added it meanwhile.
 			r.files[name] = f
 		} else if err := r.dir.remove(f); err != nil {
 			r.noteDisk(err)
@@ -210,9 +219,15 @@ func (r *round) deleteLeft() {
 	}
 }
 
-func (r *round) namedIn(f *file) (user string) {
-	for _, b := range r.balancers {
-		user = cmp.Or(user, b.outlet.NamedIn(f.Path))
+// namedIn returns the operator's file that needs a name's own file; empty for none.
+func (r *round) namedIn(name https.Name) (user string) {
+	if r.users == nil {
+		for _, b := range r.balancers {
+			r.users = append(r.users, b.outlet.ReadUsers(r.dir))
+		}
+	}
+	for _, userOf := range r.users {
+		user = cmp.Or(user, userOf(r.dir.File(name)))
 	}
 	return user
 }

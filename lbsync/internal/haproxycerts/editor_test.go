@@ -233,7 +233,7 @@ func TestNamedIn(t *testing.T) {
 		"crt-list " + r.dir + "/list":                                     r.dir + "/list",
 	} {
 		r.write("frontend.cfg", "frontend www\nbind :443 ssl "+options+"\n")
-		if got := r.target.Certificates.NamedIn(path); got != want {
+		if got := r.target.Certificates.ReadUsers(r.goal.Dir)(path); got != want {
 			t.Errorf("%s: got %q, want %q", options, got, want)
 		}
 	}

@@ -117,7 +117,7 @@ func (o *Outlet) apply(ctx context.Context, goal certs.Goal, latest reload) (vie
 	return v, err
 }
 
-// NamedIn implements [certs.Outlet].
-func (o *Outlet) NamedIn(path string) string {
-	return readConfiguration(o.haproxy.Files()).namedIn(path)
+// ReadUsers implements [certs.Outlet].
+func (o *Outlet) ReadUsers(certs.Dir) certs.Users {
+	return readConfiguration(o.haproxy.Files()).namedIn
 }

@@ -75,6 +75,7 @@ func (s *store) put(ctx context.Context, f certs.File) error {
 		if err := do(ctx, s.round, "new ssl cert "+f.Path, "New empty certificate store"); err != nil {
 			return err
 		}
+		s.stored[f.Path] = true
 	}
 	if err := s.commit(ctx, f); err != nil {
 		_ = s.abort(ctx, f.Path) // The next Sync finds a transaction that remains.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,11 +65,12 @@ func (w *worker) apply(ctx context.Context, r *haproxyapi.Round, goal certs.Goal
 		w.openSince = time.Now()
 	}
 	v := view{content: newContent(st.hasDirectory), process: w.process, config: w.config, refused: map[https.Name]string{}}
-	if err := w.audit(ctx, st, goal.Files); err != nil {
+	files := inOrder(goal.Files)
+	if err := w.audit(ctx, st, files); err != nil {
 		return view{}, err
 	}
-	noteOutranked(goal.Files, v.refused)
-	if err := w.installAll(ctx, st, goal.Files, &v); err != nil {
+	noteOutranked(files, v.refused)
+	if err := w.installAll(ctx, st, files, &v); err != nil {
 		return view{}, err
 	}
 	goal.Redirects = servedRedirects(st, goal)
@@ -103,7 +105,7 @@ func servedRedirects(st *store, goal certs.Goal) map[https.Name]bool {
 }
 
 // audit reads back the certificates that are not known yet, and the others in turns.
-func (w *worker) audit(ctx context.Context, st *store, files []certs.File) error {
+func (w *worker) audit(ctx context.Context, st *store, files []orderedFile) error {
 	maps.DeleteFunc(w.loaded, func(path string, _ loaded) bool { return !st.serves(path) })
 	w.syncs++
 	turns := len(files)/auditSize + 1
@@ -112,21 +114,23 @@ func (w *worker) audit(ctx context.Context, st *store, files []certs.File) error
 		if !st.serves(f.Path) || isKnown && (i+w.syncs)%turns != 0 {
 			continue
 		}
-		has, err := st.has(ctx, f)
+		has, err := st.has(ctx, f.File)
 		switch {
 		case err != nil:
 			return err
 		case !has:
 			delete(w.loaded, f.Path)
 		case !isKnown:
-			w.loaded[f.Path] = loaded{id: https.IDOf(f.Chain)}
+			w.loaded[f.Path] = loaded{id: f.id}
 		}
 	}
 	return nil
 }
 
-func (w *worker) installAll(ctx context.Context, st *store, files []certs.File, v *view) error {
-	for _, f := range inOrder(files) {
+// installAll adds the new paths first, because a name may be moving there from a file that is about to lose it.
+func (w *worker) installAll(ctx context.Context, st *store, files []orderedFile, v *view) error {
+	added := slices.DeleteFunc(slices.Clone(files), func(f orderedFile) bool { return st.stored[f.Path] })
+	for _, f := range slices.Concat(added, files) {
 		if !st.hasDirectory && !st.stored[f.Path] {
 			continue
 		}
@@ -134,7 +138,9 @@ func (w *worker) installAll(ctx context.Context, st *store, files []certs.File, 
 		_, isRefused := errors.AsType[refusal](err)
 		switch {
 		case isRefused:
-			v.refused[f.Name] = err.Error()
+			for _, name := range f.names {
+				v.refused[name] = err.Error()
+			}
 		case errors.Is(err, errTooLarge):
 			v.reloadReason = fmt.Sprintf("the certificate for %s is too large for HAProxy's socket (tune.bufsize)", f.Name)
 		case errors.Is(err, errNoSocket):
@@ -142,7 +148,9 @@ func (w *worker) installAll(ctx context.Context, st *store, files []certs.File, 
 		case err != nil && !errors.Is(err, errBlocked):
 			return err
 		}
-		v.IDs[f.Name] = w.loaded[f.Path].id
+		for _, name := range f.names {
+			v.IDs[name] = w.loaded[f.Path].id
+		}
 	}
 	return nil
 }

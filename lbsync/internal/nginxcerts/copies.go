@@ -31,15 +31,23 @@ func (d ownDir) writeCopies(files []certs.File) (copyNames, error) {
 		return nil, err
 	}
 	names := copyNames{}
+	byPath := map[string]string{}
 	for _, f := range files {
-		digest := hmac.New(sha256.New, []byte(password))
-		digest.Write(f.PEM)
-		names[f.Name] = fmt.Sprintf("%.16x.pem", digest.Sum(nil))
-		if err := writeCopy(filepath.Join(d.file(copiesDir), names[f.Name]), f, password); err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Name, err)
+		if byPath[f.Path] == "" {
+			byPath[f.Path] = copyName(f.PEM, password)
+			if err := writeCopy(filepath.Join(d.file(copiesDir), byPath[f.Path]), f, password); err != nil {
+				return nil, fmt.Errorf("%s: %w", f.Name, err)
+			}
 		}
+		names[f.Name] = byPath[f.Path]
 	}
 	return names, nil
+}
+
+func copyName(content []byte, password string) string {
+	digest := hmac.New(sha256.New, []byte(password))
+	digest.Write(content)
+	return fmt.Sprintf("%.16x.pem", digest.Sum(nil))
 }
 
 // makeSearchable creates a directory, and lets everybody pass through it, whatever the umask.

@@ -125,12 +125,15 @@ func namesCertificate(d *nginxconf.Directive) bool {
 }
 
 // pathOf returns the file that a directive names.
-func (l *layout) pathOf(d *nginxconf.Directive) string {
+func (l *layout) pathOf(d *nginxconf.Directive) string { return withoutLinks(l.writtenPathOf(d)) }
+
+// writtenPathOf does not follow symbolic links.
+func (l *layout) writtenPathOf(d *nginxconf.Directive) string {
 	path := d.Words[len(d.Words)-1]
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(l.config.Main.File.Path), path)
 	}
-	return withoutLinks(path)
+	return path
 }
 
 func withoutLinks(path string) string {

@@ -81,16 +81,22 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	return outcome, nil
 }
 
-// NamedIn implements [certs.Outlet].
-func (o *Outlet) NamedIn(path string) string {
-	dir := o.dirIn(certs.Dir(filepath.Dir(filepath.Dir(path))))
-	l := layout{config: o.read(dir)}
+// ReadUsers implements [certs.Outlet].
+func (o *Outlet) ReadUsers(dir certs.Dir) certs.Users {
+	l := layout{config: o.read(o.dirIn(dir))}
+	byBase := map[string]string{}
 	for _, d := range l.config.Main.All() {
-		if namesCertificate(d) && paths.AreSame(l.pathOf(d), path) {
-			return d.File.Path
+		if !namesCertificate(d) {
+			continue
+		}
+		for _, path := range []string{l.writtenPathOf(d), l.pathOf(d)} {
+			base := filepath.Base(path)
+			if byBase[base] == "" && paths.AreSame(filepath.Dir(path), dir.Certs()) {
+				byBase[base] = d.File.Path
+			}
 		}
 	}
-	return ""
+	return func(path string) string { return byBase[filepath.Base(path)] }
 }
 
 func (o *Outlet) dirIn(dir certs.Dir) ownDir {

@@ -265,8 +265,9 @@ location ~ ^/[.]well-known/acme-challenge/([A-Za-z0-9_-]+)$ { default_type text/
 			if out := r.sync(); out.Thumbprint != "thumb" || out.ReloadReason != "" || out.Loaded[blog] {
 				t.Errorf("with another account and an unused file: %+v", out)
 			}
-			if o := r.target.Certificates; o.NamedIn(r.goal.Dir.File(shop)) != r.main || o.NamedIn(r.goal.Dir.File(blog)) != "" {
-				t.Error("NamedIn is wrong")
+			userOf := r.target.Certificates.ReadUsers(r.goal.Dir)
+			if userOf(r.goal.Dir.File(shop)) != r.main || userOf(r.goal.Dir.File(blog)) != "" {
+				t.Error("ReadUsers is wrong")
 			}
 			r.goal.Thumbprint = "thumb"
 			r.paste()

@@ -22,7 +22,7 @@ func newPlan(goal certs.Goal, copies copyNames, l *layout) *plan {
 	p := &plan{Goal: goal, layout: l, copies: copies, direct: map[string]https.Name{}}
 	dir := withoutLinks(goal.Dir.Certs())
 	for _, f := range goal.Files {
-		if path := filepath.Join(dir, filepath.Base(f.Path)); l.named[path] {
+		if path := filepath.Join(dir, filepath.Base(goal.Dir.File(f.Name))); l.named[path] {
 			p.direct[path] = f.Name
 		}
 	}

@@ -129,7 +129,7 @@ func (resolver) Resolve(service string, own config.Service, wanted setting.Value
 // An outlet takes certificates without a reload. It has no port, so lbsync takes its word for what it serves.
 type outlet struct{ balancer *Balancer }
 
-func (outlet) NamedIn(string) string { return "" }
+func (outlet) ReadUsers(certs.Dir) certs.Users { return func(string) string { return "" } }
 
 func (outlet) Check(context.Context, []certs.File) (map[https.Name]string, error) {
 	return map[https.Name]string{}, nil
