@@ -66,7 +66,7 @@ func (v *visitor) visit(ctx context.Context, name https.Name) (chain []*x509.Cer
 			continue
 		}
 		chain, err := handshake(ctx, l, strings.Replace(string(name), "*", "rollcall-check", 1))
-		if len(chain) > 0 && https.Covers(chain[0], name) {
+		if len(chain) > 0 && https.Covers(chain[0], name) && !isPlaceholder(chain[0]) {
 			return chain, true
 		}
 		isRefused := errors.Is(err, syscall.ECONNREFUSED)

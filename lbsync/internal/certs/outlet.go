@@ -41,6 +41,9 @@ type Goal struct {
 	// Challenges are the names whose HTTP-01 challenges it answers with Thumbprint. Those of other names reach their hosts.
 	Challenges []https.Name
 	Thumbprint string
+	// Placeholders are the Challenges that no file covers. A CDN may pass their challenges on by HTTPS, without verifying the certificate.
+	// So they get [NewPlaceholder] where the handshake would fail otherwise, and only there. It never enters [Dir.Certs].
+	Placeholders []https.Name
 	// IsOptedIn is [https.State.IsOptedIn], or true if the machine has the token of rollcall-https.
 	IsOptedIn bool
 	// IsOff forbids adding HTTPS to a configuration.
@@ -65,6 +68,7 @@ type Outcome struct {
 	Loaded  map[https.Name]bool
 	Refused map[https.Name]string
 	// Redirects and Answers have the goal's names for which these are in effect. Thumbprint is what it answers with.
+	// Answers lacks a name whose placeholder is still to come.
 	Redirects, Answers map[https.Name]bool
 	Thumbprint         string
 }

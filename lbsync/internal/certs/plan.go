@@ -69,6 +69,7 @@ func (r *round) newPlan() *plan {
 		}
 	}
 	slices.Sort(p.goal.Challenges)
+	p.goal.Placeholders = r.files.uncovered(p.goal.Challenges)
 	return p
 }
 

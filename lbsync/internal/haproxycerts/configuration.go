@@ -85,7 +85,7 @@ func (c configuration) needs(b bind, path string) bool {
 	if b.has("crt-list") || !slices.Equal(b.paths("crt"), []string{dir}) {
 		return false
 	}
-	isStrict := b.has("strict-sni") || c.hasGlobal("strict-sni")
+	isStrict := c.isStrict(b)
 	if isStrict && !c.hasGlobal("zero-warning") {
 		return false
 	}
@@ -96,12 +96,20 @@ func (c configuration) needs(b bind, path string) bool {
 	return len(files) > 0 && files[0].Name() == filepath.Base(path)
 }
 
+// isStrict reports whether a bind line has no default certificate.
+func (c configuration) isStrict(b bind) bool {
+	return b.has("strict-sni") || c.hasGlobal("strict-sni") && !b.has("no-strict-sni")
+}
+
 func (c configuration) hasGlobal(word string) bool {
 	return slices.ContainsFunc(c.global, func(l haproxyconf.Line) bool { return slices.Contains(l.Words, word) })
 }
 
-func (c configuration) hasDirectory(dir certs.Dir) bool {
-	return slices.ContainsFunc(c.binds, func(b bind) bool { return slices.Contains(b.paths("crt"), dir.Certs()) })
+func (c configuration) hasDirectory(dir certs.Dir) bool { return len(c.directoryBinds(dir)) > 0 }
+
+// directoryBinds returns those that take all certificates.
+func (c configuration) directoryBinds(dir certs.Dir) []bind {
+	return slices.DeleteFunc(slices.Clone(c.binds), func(b bind) bool { return !slices.Contains(b.paths("crt"), dir.Certs()) })
 }
 
 // contentAtStart returns what HAProxy would load now.

@@ -20,6 +20,14 @@ type orderedFile struct {
 	after []string
 }
 
+// servedNames returns those for which HAProxy may serve the file.
+func (f *orderedFile) servedNames() (names []https.Name) {
+	for _, name := range append(slices.Clone(f.Chain[0].DNSNames), f.Chain[0].Subject.CommonName) {
+		names = append(names, https.Name(strings.ToLower(name)))
+	}
+	return names
+}
+
 // byName returns the same value for all names that share a path.
 func byName(files []certs.File) map[https.Name]*orderedFile {
 	all := make(map[https.Name]*orderedFile, len(files))
@@ -47,8 +55,8 @@ func inOrder(files []certs.File) (ordered []orderedFile) {
 			return
 		}
 		isPlaced[f.Path] = false
-		for _, name := range append(slices.Clone(f.Chain[0].DNSNames), f.Chain[0].Subject.CommonName) {
-			owner, exists := owners[https.Name(strings.ToLower(name))]
+		for _, name := range f.servedNames() {
+			owner, exists := owners[name]
 			if !exists || owner.id == f.id {
 				continue
 			}

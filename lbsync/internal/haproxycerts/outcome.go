@@ -53,7 +53,8 @@ func (v view) addChallenges(goal certs.Goal, outcome *certs.Outcome) {
 	script := v.config.script
 	answers, hasMap := v.Tables[challenges]
 	for _, name := range goal.Challenges {
-		if script.thumbprint != "" || answers[string(name)] != "" {
+		isAnswered := script.thumbprint != "" || answers[string(name)] != ""
+		if isAnswered && !v.awaitsPlaceholder[name] {
 			outcome.Answers[name] = true
 		}
 	}

@@ -2,6 +2,7 @@
 //
 // All of that is on the disk for the next start, and reaches the running worker by its socket (worker.go, store.go, tables.go). Only the
 // lines that open port 443 need a reload (lines.go, editor.go). Without a runtime socket, each change needs one (reloads.go).
+// Placeholders are the exception: only the running worker has them (placeholders.go).
 package haproxycerts
 
 import (
@@ -52,6 +53,8 @@ type view struct {
 	config       configuration
 	refused      map[https.Name]string
 	reloadReason string
+	// awaitsPlaceholder has the names whose handshakes fail until a later Sync.
+	awaitsPlaceholder map[https.Name]bool
 }
 
 // content is what HAProxy has read from the directory.

@@ -24,6 +24,8 @@ type store struct {
 	hasDirectory bool
 	// stored are the paths that the worker has in memory, and listed are those that it serves as the directory's.
 	stored, listed map[string]bool
+	// operators are the paths of its certificates from elsewhere.
+	operators []string
 	// transaction is the path of a change that is not committed. A worker has at most one.
 	transaction string
 }
@@ -41,6 +43,7 @@ func readStore(ctx context.Context, r *haproxyapi.Round, dir string) (*store, er
 		return nil, errors.New(`HAProxy's runtime socket denies commands for certificates; give it "level admin"`)
 	}
 	st := &store{round: r, dir: dir, hasDirectory: strings.HasPrefix(list, "# "), stored: pathsIn(all, dir), listed: pathsIn(list, dir)}
+	st.operators = pathsOutside(all, dir)
 	if rest, isOpen := strings.CutPrefix(all, "# transaction\n*"); isOpen {
 		st.transaction, _, _ = strings.Cut(rest, "\n")
 	}
@@ -52,6 +55,17 @@ func pathsIn(listing, dir string) map[string]bool {
 	for word := range strings.FieldsSeq(listing) {
 		if filepath.Dir(word) == dir && haproxyapi.CheckCommand(word) == nil {
 			paths[word] = true
+		}
+	}
+	return paths
+}
+
+// pathsOutside leaves out the comments of "show ssl cert", and its transaction.
+func pathsOutside(listing, dir string) (paths []string) {
+	for path := range strings.SplitSeq(listing, "\n") {
+		isFile := path != "" && path[0] != '#' && path[0] != '*'
+		if isFile && filepath.Dir(path) != dir {
+			paths = append(paths, path)
 		}
 	}
 	return paths

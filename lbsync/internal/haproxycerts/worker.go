@@ -37,6 +37,8 @@ type worker struct {
 	config configuration
 	// loaded has the certificates that were read back, by path.
 	loaded map[string]loaded
+	// operatorNames has the names in the operator's certificates, by path.
+	operatorNames map[string][]https.Name
 	// commits and syncs count those with this worker.
 	commits, syncs int
 	// transaction is the one that has been open since a time.
@@ -51,10 +53,11 @@ type loaded struct {
 }
 
 func newWorker(process string, c configuration) *worker {
-	return &worker{process: process, config: c, loaded: map[string]loaded{}}
+	return &worker{process: process, config: c, loaded: map[string]loaded{}, operatorNames: map[string][]https.Name{}}
 }
 
 // apply changes the tables after it adds certificates and before it removes any, so that no redirect leads to a missing one.
+// A placeholder comes before its name's challenges are answered, and goes before its name is redirected.
 func (w *worker) apply(ctx context.Context, r *haproxyapi.Round, goal certs.Goal) (view, error) {
 	st, err := readStore(ctx, r, goal.Dir.Certs())
 	if err != nil {
@@ -65,12 +68,16 @@ func (w *worker) apply(ctx context.Context, r *haproxyapi.Round, goal certs.Goal
 		w.openSince = time.Now()
 	}
 	v := view{content: newContent(st.hasDirectory), process: w.process, config: w.config, refused: map[https.Name]string{}}
+	v.awaitsPlaceholder = map[https.Name]bool{}
 	files := inOrder(goal.Files)
 	if err := w.audit(ctx, st, files); err != nil {
 		return view{}, err
 	}
 	noteOutranked(files, v.refused)
 	if err := w.installAll(ctx, st, files, &v); err != nil {
+		return view{}, err
+	}
+	if err := w.syncPlaceholders(ctx, st, goal, &v); err != nil {
 		return view{}, err
 	}
 	goal.Redirects = servedRedirects(st, goal)
@@ -216,12 +223,17 @@ func (w *worker) removeOthers(ctx context.Context, st *store, files []certs.File
 	for _, f := range files {
 		delete(others, f.Path)
 	}
-	if others[st.transaction] {
+	maps.DeleteFunc(others, func(path string, _ bool) bool { return isPlaceholder(path) })
+	return w.removeAll(ctx, st, others, refused)
+}
+
+func (w *worker) removeAll(ctx context.Context, st *store, paths map[string]bool, refused map[https.Name]string) error {
+	if paths[st.transaction] {
 		if err := w.endTransaction(ctx, st); err != nil {
 			return err
 		}
 	}
-	for path := range others {
+	for path := range paths {
 		err := st.remove(ctx, path)
 		if _, isRefused := errors.AsType[refusal](err); isRefused {
 			refused[nameOf(path)] = err.Error()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rollcall/internal/base/atomicfile"
+	"rollcall/internal/model/https"
 	"rollcall/lbsync/internal/certs"
 )
 
@@ -42,6 +43,27 @@ func (d ownDir) writeCopies(files []certs.File) (copyNames, error) {
 		names[f.Name] = byPath[f.Path]
 	}
 	return names, nil
+}
+
+// writePlaceholders gives some names one copy. It lists none of them, and is written once, so that lbsync's restart needs no reload.
+func (d ownDir) writePlaceholders(names []https.Name) (copyNames, error) {
+	all := copyNames{}
+	if len(names) == 0 {
+		return all, nil
+	}
+	password, err := d.password()
+	if err != nil {
+		return nil, err
+	}
+	f, err := certs.NewPlaceholder("placeholder.invalid")
+	if err != nil {
+		return nil, err
+	}
+	shared := copyName([]byte(f.Name), password)
+	for _, name := range names {
+		all[name] = shared
+	}
+	return all, writeCopy(filepath.Join(d.file(copiesDir), shared), f, password)
 }
 
 func copyName(content []byte, password string) string {

@@ -86,7 +86,7 @@ func (d ownDir) writeIncludes(p *plan) error {
 		}
 	}
 	return errors.Join(
-		writeIfChanged(d.file(httpFile), fmt.Sprintf(httpFormat, entries(p.copies), entries(answers), entries(redirects))),
+		writeIfChanged(d.file(httpFile), fmt.Sprintf(httpFormat, entries(p.allCopies()), entries(answers), entries(redirects))),
 		writeIfChanged(d.file(serverFile), fmt.Sprintf(serverFormat, d.file(copiesDir), d.file(passwordFile))),
 		writeIfChanged(d.file(plainFile), plainText),
 	)

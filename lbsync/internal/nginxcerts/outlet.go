@@ -59,7 +59,11 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	if err != nil {
 		return certs.Outcome{}, fmt.Errorf("copy the certificates for nginx: %w", err)
 	}
-	p := newPlan(goal, copies, newLayout(o.read(dir), dir))
+	placeholders, err := dir.writePlaceholders(goal.Placeholders)
+	if err != nil {
+		return certs.Outcome{}, fmt.Errorf("write a placeholder certificate for nginx: %w", err)
+	}
+	p := newPlan(goal, copies, placeholders, newLayout(o.read(dir), dir))
 	if err := dir.writeIncludes(p); err != nil {
 		return certs.Outcome{}, fmt.Errorf("write nginx's files for HTTPS: %w", err)
 	}
@@ -71,7 +75,7 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	outcome.Process = o.nginx.Process(ctx)
 	outcome.Advice, outcome.Lines = advise(p, func() bool { return o.knowsHTTP2Directive(ctx) })
 	if isCurrent || !outcome.IsConfigured {
-		o.removeUnusedCopies(dir, copies)
+		o.removeUnusedCopies(dir, p.allCopies())
 		return outcome, nil
 	}
 	o.unusedSince = nil

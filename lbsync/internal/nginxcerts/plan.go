@@ -2,6 +2,7 @@ package nginxcerts
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -13,13 +14,14 @@ import (
 type plan struct {
 	certs.Goal
 	*layout
-	copies copyNames
+	// copies are those of the goal's files, and placeholders those of its names without one.
+	copies, placeholders copyNames
 	// direct has the name of each certificate whose path is in the operator's files, by that path.
 	direct map[string]https.Name
 }
 
-func newPlan(goal certs.Goal, copies copyNames, l *layout) *plan {
-	p := &plan{Goal: goal, layout: l, copies: copies, direct: map[string]https.Name{}}
+func newPlan(goal certs.Goal, copies, placeholders copyNames, l *layout) *plan {
+	p := &plan{Goal: goal, layout: l, copies: copies, placeholders: placeholders, direct: map[string]https.Name{}}
 	dir := withoutLinks(goal.Dir.Certs())
 	for _, f := range goal.Files {
 		if path := filepath.Join(dir, filepath.Base(goal.Dir.File(f.Name))); l.named[path] {
@@ -27,6 +29,13 @@ func newPlan(goal certs.Goal, copies copyNames, l *layout) *plan {
 		}
 	}
 	return p
+}
+
+// allCopies returns the copy that each name gets. Only server blocks without a certificate of the operator's use them.
+func (p *plan) allCopies() copyNames {
+	all := maps.Clone(p.placeholders)
+	maps.Copy(all, p.copies)
+	return all
 }
 
 func (p *plan) challenges() []https.Name {
@@ -95,6 +104,15 @@ func (p *plan) answerFact(name https.Name) string {
 	return fmt.Sprint("answers ", name, " ", p.Thumbprint)
 }
 
+// getsPlaceholder reports whether a name's handshakes depend on the placeholder.
+func (p *plan) getsPlaceholder(name https.Name) bool {
+	return p.placeholders[name] != "" && p.serves(name)
+}
+
+func (p *plan) placeholderFact(name https.Name) string {
+	return fmt.Sprint("placeholder ", name, " ", p.placeholders[name])
+}
+
 func redirectFact(name https.Name) string { return "redirects " + string(name) }
 
 // facts returns everything that visitors can notice and that needs a reload.
@@ -109,6 +127,11 @@ func (p *plan) facts() facts {
 		}
 		if p.hasMaps { // Another port may use the copy.
 			all["has "+p.copies[name]] = true
+		}
+	}
+	for name := range p.placeholders {
+		if p.getsPlaceholder(name) {
+			all[p.placeholderFact(name)] = true
 		}
 	}
 	for _, name := range p.challenges() {
@@ -142,7 +165,9 @@ func (p *plan) outcome(running facts) certs.Outcome {
 		out.Redirects[name] = isWanted && (running[redirectFact(name)] || p.operatorRedirects(name))
 	}
 	for _, name := range p.Challenges {
-		out.Answers[name] = running[p.answerFact(name)] || out.Thumbprint != "" && p.scriptThumbprint(name) == out.Thumbprint
+		isAnswered := running[p.answerFact(name)] || out.Thumbprint != "" && p.scriptThumbprint(name) == out.Thumbprint
+		awaitsPlaceholder := p.getsPlaceholder(name) && !running[p.placeholderFact(name)]
+		out.Answers[name] = isAnswered && !awaitsPlaceholder
 	}
 	return out
 }
