@@ -44,9 +44,9 @@ type Order struct {
 type History struct {
 	// For is the ID of the certificate that the name had at the time.
 	For string `json:"for,omitempty"`
-	// Failures counts the attempts since the last success. One that has not ended counts too.
+	// Failures counts the attempts since the last success. One that has not ended counts too, and a transient failure does not.
 	Failures int `json:"failures,omitempty"`
-	// Since is when the first of them began.
+	// Since is the time of the first transient failure in a row. It is zero after any other outcome.
 	Since time.Time `json:"since,omitzero"`
 	// Issued has the Unix times of the latest certificates, the latest first.
 	Issued [5]int64 `json:"issued,omitzero"`

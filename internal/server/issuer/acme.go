@@ -21,8 +21,10 @@ const (
 	// Polls are a quarter of the time so far apart, within these bounds, unless the CA asks for more.
 	minPollInterval = 250 * time.Millisecond
 	maxPollInterval = 5 * time.Second
-	// fetchRetryTime is how long errors are retried after the CA may have signed. Another node takes over soon afterwards.
+	// After the CA may have signed, an error is retried within fetchRetryTime, unless its Retry-After is longer than maxFetchPause.
+	// Their sum must stay below the time after which another node orders a second certificate.
 	fetchRetryTime = 20 * time.Second
+	maxFetchPause  = time.Minute
 )
 
 // errNotFetched marks an error after which the CA may count a certificate.
@@ -100,7 +102,8 @@ func (c *call) newOrder(ctx context.Context, p orderParams) (acme.Order, error) 
 	}
 	order, err := c.client.NewOrder(ctx, p.account, request)
 	problem, isProblem := errors.AsType[caError](c.cause(err))
-	if isProblem && request.Replaces != "" && !problem.asksToWait() { // The previous certificate may be from another account.
+	mayRetry := isProblem && !problem.asksToWait() && problem.retryAt.IsZero()
+	if mayRetry && request.Replaces != "" { // The previous certificate may be from another account.
 		request.Replaces = ""
 		order, err = c.client.NewOrder(ctx, p.account, request)
 	}
@@ -206,14 +209,13 @@ func (c *call) download(ctx context.Context, account acme.Account, url string) (
 	return parseChain(chains[0].ChainPEM)
 }
 
-// retry repeats a request until it succeeds, for at most fetchRetryTime. It returns the last error.
+// retry repeats a request until it succeeds or it is too late. It returns the last error.
 func (c *call) retry(ctx context.Context, request func() error) error {
 	began := time.Now()
-	waiting, cancel := context.WithTimeout(ctx, fetchRetryTime)
-	defer cancel()
 	for {
 		err := request()
-		if err == nil || !c.awaitPoll(waiting, began) {
+		isTooLate := time.Since(began) > fetchRetryTime || c.retryAt.Sub(c.remote.now()) > maxFetchPause
+		if err == nil || isTooLate || !c.awaitPoll(ctx, began) {
 			return err
 		}
 	}

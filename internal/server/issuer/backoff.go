@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -20,58 +21,60 @@ const (
 // retryAt returns when the previous attempt allows the next one.
 func (f facts) retryAt() time.Time {
 	o := f.order()
-	takeOver := f.scaled(25*time.Second, 10)
 	switch {
 	case f.isFuture(o.Started):
 		return time.Time{}
-	case f.isAsked() && isRunning(o):
-		return o.Started.Add(takeOver)
+	case isRunning(o) && f.isAsked():
+		return f.takeOverAt(o)
+	case isRunning(o) && o.History.Failures <= 1:
+		return later(f.takeOverAt(o), f.afterCertificates(o))
+	case isRunning(o):
+		at := later(f.takeOverAt(o), o.Started.Add(f.backOff(o.History.Failures-1)))
+		return later(at, f.afterCertificates(o))
 	case f.isAsked():
 		return o.Started
-	case isRunning(o) && o.History.Failures <= 1:
-		return later(o.Started.Add(takeOver), f.afterCertificates(o))
-	case isRunning(o):
-		wait := f.backOff(o.History.Failures-1, o.Started.Sub(o.History.Since))
-		return later(o.Started.Add(max(takeOver, wait)), f.afterCertificates(o))
-	case o.Error == "" && o.RetryAt.IsZero():
-		return f.afterCertificates(o)
 	}
 	return o.RetryAt
+}
+
+// takeOverAt returns when a running attempt's node is taken for dead. It has longer to fetch a certificate that the CA may have signed.
+func (f facts) takeOverAt(o https.Order) time.Time {
+	finalized := time.Unix(o.History.Issued[0], 0)
+	if finalized.Unix() >= o.Started.Unix() && !f.isFuture(finalized) {
+		return finalized.Add(f.scaled(90*time.Second, 10))
+	}
+	return o.Started.Add(f.scaled(25*time.Second, 10))
 }
 
 // isFuture reports whether a time of a past event comes from a wrong clock.
 func (f facts) isFuture(t time.Time) bool { return t.After(f.now.Add(time.Minute)) }
 
-// afterFailure returns when to retry an order that has just failed.
-func (f facts) afterFailure(o https.Order, why failure) time.Time {
-	failingFor := f.now.Sub(o.History.Since)
-	wait := f.backOff(o.History.Failures, failingFor)
-	switch {
-	case why.isSigned:
-		wait = max(wait, f.afterCertificates(o).Sub(f.now))
-	case why.status == http.StatusTooManyRequests && !why.retryAt.IsZero():
-		wait = min(failingFor/4, f.scaled(time.Minute, 20))
-	case why.isTransient && !why.retryAt.IsZero():
-		wait = min(failingFor/4, f.scaled(time.Hour, 20))
-	case why.isTransient:
-		wait = min(max(failingFor/4, transientWait), f.scaled(time.Hour, 20))
+// afterTransient returns when to retry after a transient failure. The wait grows to a quarter of the trouble's age, but not beyond a
+// minute for a rate limit, whose end the CA knows.
+func (f facts) afterTransient(since time.Time, why failure) time.Time {
+	longest := time.Hour
+	if why.status == http.StatusTooManyRequests {
+		longest = time.Minute
 	}
-	return later(f.now.Add(wait), why.retryAt)
+	grown := f.now.Add(min(f.now.Sub(since)/4, f.scaled(longest, 20)))
+	return later(grown, cmp.Or(why.retryAt, f.now.Add(f.scaled(transientWait, 20))))
 }
 
-// backOff returns the wait after a failure that counts at the CA. It is about 1, 10 and 100 minutes, and grows to a day.
-// It is shorter around the certificate's expiry.
-func (f facts) backOff(failures int, failingFor time.Duration) time.Duration {
-	shortest := f.scaled(time.Minute, 20)
-	isPartitioned := len(f.missing) > 0 && f.due() == aged // The other side uses up the same limit.
-	if failures > 1 || isPartitioned {
-		shortest *= 10
+// backOff returns the wait after some failures that count at the CA. It is shorter around the certificate's expiry.
+func (f facts) backOff(failures int) time.Duration {
+	if f.isAsked() { // The operator is at work, and may be waiting for the DNS.
+		failures = min(failures, 2)
 	}
-	longest := day
-	if f.current.leaf != nil {
-		longest = min(day, max(f.current.end().Sub(f.now).Abs()/8, f.scaled(time.Hour, 20)))
+	if len(f.missing) > 0 && f.due() == aged { // The other side of a partition uses up the same limit.
+		failures++
 	}
-	return min(max(9*min(failingFor, day), shortest), longest)
+	first := f.scaled(time.Minute, 20)
+	waits := []time.Duration{first, 10 * first, 100 * first, day}
+	chosen := waits[min(max(failures, 1), len(waits))-1]
+	if f.current.leaf == nil {
+		return chosen
+	}
+	return min(chosen, max(f.current.end().Sub(f.now).Abs()/8, f.scaled(time.Hour, 20)))
 }
 
 // afterCertificates returns when to order again if certificates keep getting lost or revoked. Otherwise it returns the zero time.
@@ -87,7 +90,7 @@ func (f facts) afterCertificates(o https.Order) time.Time {
 // hold returns the order with the latest Retry-After that applies to the name. Requests obey it too.
 func (f facts) hold() https.Order {
 	own := f.order()
-	isRenewal := f.current.ca == f.ca // Renewals are exempt from the limits that names share.
+	isRenewal := f.current.ca == f.ca // A renewal is exempt from the limits that names share, and finds a busy CA by itself.
 	if isRenewal || own.History.HeldUntil.After(f.held.History.HeldUntil) {
 		return own
 	}

@@ -84,7 +84,7 @@ func TestEachErrorAtEachStep(t *testing.T) {
 			}
 			t.Run(fmt.Sprint(name, " at ", step), func(t *testing.T) {
 				withCA(t, 1, testca.Faults{At: step, Handler: tc.handler}, func(c *cluster, ca *testca.CA) {
-					o := c.awaitError(30 * time.Second)
+					o := c.awaitError(80 * time.Second)
 					c.expect(strings.Contains(o.Error, tc.words) && strings.Contains(o.Cause, tc.cause), tc.words+" and "+tc.cause)
 					c.expect(o.IsRefused == tc.isRefused, fmt.Sprint("a refusal: ", tc.isRefused))
 					c.expect(o.History.Issued[0] != 0 == (ca.Counts().Issued > 0), "the same count as the CA's")
@@ -170,6 +170,27 @@ func TestSignedCertificateIsFetchedThroughFaults(t *testing.T) {
 				ca.Set(testca.Faults{})
 				c.awaitNew(5*time.Second, nil)
 				c.expect(ca.Counts().Issued == 1, "one certificate")
+			})
+		})
+	}
+}
+
+func TestInternalErrorWithRetryAfter(t *testing.T) {
+	fault := testca.Refuse(testca.Problem("serverInternal", 500, "down"), time.Minute)
+	for _, step := range []testca.Resource{testca.NewOrder, testca.Order, testca.Certificate} {
+		t.Run(string(step), func(t *testing.T) {
+			withCA(t, 3, testca.Faults{}, func(c *cluster, ca *testca.CA) {
+				first := c.awaitNew(2*time.Second, nil)
+				time.Sleep(time.Minute)
+				before := len(ca.Counts().Requests[step])
+				ca.Set(testca.Faults{At: step, Handler: fault})
+				c.set(shop.Key(https.RequestsDir), https.Request{ID: "1", Replaces: first.ID()}.Text())
+				time.Sleep(2 * time.Second)
+				ca.Set(testca.Faults{})
+				time.Sleep(57 * time.Second)
+				c.expect(len(ca.Counts().Requests[step]) == before+1, "no request before Retry-After")
+				c.awaitNew(3*time.Second, first)
+				c.expect(ca.Counts().Issued == 2, "no lost certificate")
 			})
 		})
 	}

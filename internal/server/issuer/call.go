@@ -55,9 +55,13 @@ func (c *call) RoundTrip(request *http.Request) (*http.Response, error) {
 	if c.err != nil && c.remote.now().Before(c.retryAt) && c.isRepeatedBy(request) {
 		return nil, c.err
 	}
+	response, body, err := c.send(request)
+	isNewNonce := request.Method == http.MethodHead && err == nil && response.StatusCode < http.StatusBadRequest
+	if isNewNonce { // It only prepares the next request, which may be a repeat.
+		return response, nil
+	}
 	c.url = request.URL.String()
 	c.retryAt = time.Time{}
-	response, body, err := c.send(request)
 	if err != nil {
 		c.err = fmt.Errorf("%w at %s: %w", errNoResponse, request.URL.Host, err)
 		return nil, c.err

@@ -26,7 +26,7 @@ type failure struct {
 	heldDomain string
 	// isRefusal is true if any other node would get the same answer.
 	isRefusal bool
-	// isTransient is true for a fault of the CA or the network that uses up none of the CA's limits.
+	// isTransient is true if it uses up none of the CA's limits: for a fault of the CA or the network, and for a pause that the CA asks for.
 	isTransient bool
 	// isSigned is true if the CA may count a certificate.
 	isSigned bool
@@ -78,7 +78,8 @@ func explainProblem(e caError) failure {
 	isFault := e.Status >= http.StatusInternalServerError || p.Type == acme.ProblemTypeServerInternal || p.Type == acme.ProblemTypeBadNonce
 	f := failure{words: cmp.Or(p.Detail, p.Title, e.Detail, p.Type, "the CA gives no reason"), status: e.Status, retryAt: e.retryAt}
 	f.isTransient = isFault && !e.isValidation
-	if e.asksToWait() {
+	if e.asksToWait() && !e.retryAt.IsZero() {
+		f.isTransient = true
 		f.heldUntil = e.retryAt
 		f.heldDomain = domainOfLimit(e.Status, f.words)
 	}

@@ -95,7 +95,9 @@ func (j *job) obtain(ctx context.Context, account acme.Account) (*https.Certific
 	defer cancel()
 	chain, err := j.ca.order(ctx, f.ca, p)
 	j.isSigned = err == nil || errors.Is(err, errNotFetched)
-	if _, isProblem := errors.AsType[caError](err); err != nil && !isProblem && ctx.Err() != nil {
+	_, isProblem := errors.AsType[caError](err)
+	hasOwnCause := isProblem || errors.Is(err, errNotStored)
+	if err != nil && ctx.Err() != nil && !hasOwnCause {
 		return nil, fmt.Errorf("the CA has not finished the order within %v", timeout.Round(time.Second))
 	}
 	if err != nil {

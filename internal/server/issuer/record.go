@@ -18,6 +18,9 @@ const (
 
 func isRunning(o https.Order) bool { return !o.Started.IsZero() && o.Ended.IsZero() }
 
+// hasFailed reports whether the latest attempt has not succeeded.
+func hasFailed(o https.Order) bool { return o.History.Failures > 0 || !o.History.Since.IsZero() }
+
 // order returns what still counts of the stored order. A new certificate ends the back-off, and a new CA all history.
 func (f facts) order() https.Order {
 	o := f.stored
@@ -38,7 +41,7 @@ func (f facts) order() https.Order {
 // noted returns an order that has ended without an attempt. It leaves the back-off and the ranks as they are.
 func (f facts) noted(why failure) https.Order {
 	o := f.order()
-	if o.History.Failures == 0 {
+	if !hasFailed(o) {
 		o.Node = f.node
 		o.Started = f.now
 	}
@@ -59,8 +62,8 @@ func (f facts) noted(why failure) https.Order {
 func (f facts) begun() https.Order {
 	previous := f.order()
 	h := previous.History
-	if h.Since.IsZero() || h.Since.After(f.now) {
-		h.Since = f.now
+	if f.isAsked() || f.isFuture(h.Since) {
+		h.Since = time.Time{}
 	}
 	return https.Order{
 		Node: f.node, CA: f.ca, Request: f.request.ID, Started: f.now, Revoked: previous.Revoked,
@@ -101,9 +104,18 @@ func (f facts) failed(o https.Order, why failure) https.Order {
 	if !why.isSigned {
 		o.History.Issued = f.order().History.Issued
 	}
+	since := o.History.Since
+	o.History.Since = time.Time{}
 	switch {
+	case why.isTransient && !why.isSigned:
+		o.History.Failures--
+		o.History.Since = cmp.Or(since, f.now)
+		o.RetryAt = f.afterTransient(o.History.Since, why)
 	case why.obstacle != untrusted:
-		o.RetryAt = f.afterFailure(o, why)
+		o.RetryAt = later(f.now.Add(f.backOff(o.History.Failures)), why.retryAt)
+		if why.isSigned {
+			o.RetryAt = later(o.RetryAt, f.afterCertificates(o))
+		}
 	case f.now.Before(f.current.usualRenewal()):
 		o.RetryAt = f.current.usualRenewal()
 	default:

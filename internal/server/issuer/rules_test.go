@@ -63,31 +63,44 @@ func TestNextStep(t *testing.T) {
 			f.stored = succeeded(finalizing(f.begun(), f.now), f.current.id, f.now)
 		}
 	}
+	pause := func(f *facts) {
+		issue(f, 3)
+		f.now = f.now.Add(time.Hour)
+		f.stored = f.next().order
+		if !strings.Contains(f.stored.Cause, "https renew") {
+			t.Errorf("the pause is not explained: %s", f.stored.Text())
+		}
+	}
 	for name, tc := range map[string]struct {
 		change func(*facts)
 		action action
 		after  time.Duration
 	}{
-		"due":                {func(*facts) {}, attempt, 0},
-		"old login":          {func(f *facts) { f.login.at = newYear }, logIn, 0},
-		"closed gate":        {func(f *facts) { f.gate.state = closed }, attempt, 0},
-		"limit of others":    {func(f *facts) { f.held.History.HeldUntil = onDay(70) }, attempt, 0},
-		"one failure":        {func(f *facts) { fail(f, 1, refusal) }, wait, time.Minute},
-		"two":                {func(f *facts) { fail(f, 2, refusal) }, wait, 10 * time.Minute},
-		"three":              {func(f *facts) { fail(f, 3, refusal) }, wait, 99 * time.Minute},
-		"many":               {func(f *facts) { fail(f, 9, refusal) }, wait, day},
-		"near expiry":        {func(f *facts) { fail(f, 9, refusal); f.now = onDay(89); fail(f, 1, refusal) }, wait, 3 * time.Hour},
-		"request":            {func(f *facts) { fail(f, 9, refusal); f.request.ID = "1" }, attempt, 0},
-		"Retry-After":        {func(f *facts) { fail(f, 1, limit) }, wait, 2 * day},
-		"request in it":      {func(f *facts) { fail(f, 1, limit); f.request.ID = "1" }, record, 0},
-		"fault":              {func(f *facts) { fail(f, 1, fault) }, wait, 5 * time.Second},
-		"long fault":         {func(f *facts) { fail(f, 99, fault) }, wait, time.Hour},
-		"two certificates":   {func(f *facts) { issue(f, 2) }, attempt, 0},
-		"three certificates": {func(f *facts) { issue(f, 3) }, wait, 34 * time.Hour},
-		"request after them": {func(f *facts) { issue(f, 3); f.request.ID = "1" }, attempt, 0},
-		"fault after them":   {func(f *facts) { issue(f, 3); f.now = f.now.Add(time.Hour); fail(f, 1, fault) }, wait, 5 * time.Second},
-		"running":            {func(f *facts) { f.stored = f.begun() }, wait, 25 * time.Second},
-		"wrong clock":        {func(f *facts) { f.now = onDay(80); fail(f, 9, refusal); f.now = onDay(60); f.login.at = f.now }, attempt, 0},
+		"due":                  {func(*facts) {}, attempt, 0},
+		"old login":            {func(f *facts) { f.login.at = newYear }, logIn, 0},
+		"closed gate":          {func(f *facts) { f.gate.state = closed }, attempt, 0},
+		"limit of others":      {func(f *facts) { f.held.History.HeldUntil = onDay(70) }, attempt, 0},
+		"one failure":          {func(f *facts) { fail(f, 1, refusal) }, wait, time.Minute},
+		"two":                  {func(f *facts) { fail(f, 2, refusal) }, wait, 10 * time.Minute},
+		"three":                {func(f *facts) { fail(f, 3, refusal) }, wait, 100 * time.Minute},
+		"many":                 {func(f *facts) { fail(f, 9, refusal) }, wait, day},
+		"near expiry":          {func(f *facts) { fail(f, 9, refusal); f.now = onDay(89); fail(f, 1, refusal) }, wait, 3 * time.Hour},
+		"request":              {func(f *facts) { fail(f, 9, refusal); f.request.ID = "1" }, attempt, 0},
+		"Retry-After":          {func(f *facts) { fail(f, 1, limit) }, wait, 2 * day},
+		"request in it":        {func(f *facts) { fail(f, 1, limit); f.request.ID = "1" }, record, 0},
+		"fault":                {func(f *facts) { fail(f, 1, fault) }, wait, 5 * time.Second},
+		"long fault":           {func(f *facts) { fail(f, 99, fault) }, wait, time.Hour},
+		"two certificates":     {func(f *facts) { issue(f, 2) }, attempt, 0},
+		"three certificates":   {pause, wait, 33 * time.Hour},
+		"fault after refusals": {func(f *facts) { fail(f, 9, refusal); fail(f, 1, fault) }, wait, 5 * time.Second},
+		"refusal after faults": {func(f *facts) { fail(f, 99, fault); fail(f, 1, refusal) }, wait, time.Minute},
+		"request after faults": {func(f *facts) { fail(f, 99, fault); f.request.ID = "1"; fail(f, 1, fault) }, wait, 5 * time.Second},
+		"refused request":      {func(f *facts) { fail(f, 9, refusal); f.request.ID = "1"; fail(f, 1, refusal) }, wait, 10 * time.Minute},
+		"fetching":             {func(f *facts) { f.stored = finalizing(f.begun(), f.now) }, wait, 90 * time.Second},
+		"request after them":   {func(f *facts) { issue(f, 3); f.request.ID = "1" }, attempt, 0},
+		"fault after them":     {func(f *facts) { issue(f, 3); f.now = f.now.Add(time.Hour); fail(f, 1, fault) }, wait, 5 * time.Second},
+		"running":              {func(f *facts) { f.stored = f.begun() }, wait, 25 * time.Second},
+		"wrong clock":          {func(f *facts) { f.now = onDay(80); fail(f, 9, refusal); f.now = onDay(60); f.login.at = f.now }, attempt, 0},
 	} {
 		now := onDay(60)
 		f := facts{now: now, since: now, name: shop, ca: testCA, node: "a", current: lasting(90), login: login{at: now}}

@@ -87,9 +87,12 @@ func (f facts) plan() step {
 		return f.planIdle()
 	}
 	o := f.order()
-	isDelayed := o.Error != "" || f.afterCertificates(o).After(f.now)
-	if o.Revoked != f.stored.Revoked && o.Revoked != "" && isDelayed {
+	if o.Revoked != f.stored.Revoked && o.Revoked != "" && o.Error != "" {
 		return step{record, f.turn(f.since), o}
+	}
+	isFirstAttempt := o.Error == "" && o.RetryAt.IsZero() && !isRunning(o) && !f.isAsked()
+	if isFirstAttempt && f.afterCertificates(o).After(f.now) {
+		return f.planPause()
 	}
 	start := later(f.since, f.retryAt())
 	hold := f.hold()
@@ -122,6 +125,14 @@ func (f facts) planIdle() step {
 		return step{at: f.now.Add(day)}
 	}
 	return step{at: f.current.renewal()}
+}
+
+// planPause says why nodes do not replace a certificate on their own yet.
+func (f facts) planPause() step {
+	const cause = `the nodes pause to stay within the CA's rate limits; "registry https renew" orders immediately`
+	o := f.noted(failure{obstacle: limited, words: "the CA has issued three certificates for the name within a week", cause: cause})
+	o.RetryAt = f.afterCertificates(o)
+	return step{record, f.turn(f.since.Add(settleTime)), o}
 }
 
 // planHeld waits for the CA's Retry-After. It repeats the CA's error for a request, and for a name that shares the limit.
@@ -209,7 +220,7 @@ func (f facts) turn(start time.Time) time.Time {
 func (f facts) rank() int {
 	nodes := ranked(f.name, f.node, f.alive, nil)
 	first := 0
-	if o := f.order(); o.History.Failures > 0 {
+	if o := f.order(); hasFailed(o) {
 		first = slices.Index(nodes, o.Node) + 1
 	}
 	return (slices.Index(nodes, f.node) - first + len(nodes)) % len(nodes)

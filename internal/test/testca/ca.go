@@ -37,6 +37,9 @@ const (
 	Certificate   Resource = "cert"
 )
 
+// renewalInfo (RFC 9773) always advises to renew later. Because of it, orders name the certificates that they replace.
+const renewalInfo Resource = "renewal-info"
+
 // Faults are what is wrong with the CA at present.
 type Faults struct {
 	// Handler answers all requests for the resource At, which then have no effect.
@@ -142,7 +145,13 @@ func (ca *CA) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	base := "https://" + r.Host + "/"
 	switch resource {
 	case Directory:
-		writeJSON(w, acme.Directory{NewNonce: base + string(NewNonce), NewAccount: base + string(NewAccount), NewOrder: base + string(NewOrder)})
+		writeJSON(w, acme.Directory{
+			NewNonce: base + string(NewNonce), NewAccount: base + string(NewAccount), NewOrder: base + string(NewOrder),
+			RenewalInfo: base + string(renewalInfo),
+		})
+	case renewalInfo:
+		start := time.Now().AddDate(0, 0, 60)
+		fmt.Fprintf(w, `{"suggestedWindow": {"start": %q, "end": %q}}`, start.Format(time.RFC3339), start.Add(time.Hour).Format(time.RFC3339))
 	case NewNonce:
 	case NewAccount:
 		w.Header().Set("Location", base+"account/"+readRequest(r).thumbprint())
