@@ -36,6 +36,9 @@ func (r *round) assignPaths() {
 		f := r.files[name]
 		first := firstByID[f.id]
 		if first != nil && r.namedIn(name) == "" {
+			if f.shares == "" && stampOf(f.Path) != (stamp{}) {
+				r.log.Info("removing a duplicate certificate file", "file", f.Path, "kept", first.Path)
+			}
 			r.retire(f)
 			r.files[name] = sharedFile(name, first, f.upload)
 			continue

@@ -1,8 +1,6 @@
 package haproxycerts
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -61,41 +59,6 @@ func (c configuration) fileWith(path string) string {
 	return ""
 }
 
-// namedIn returns the file that needs a certificate's path, or "".
-func (c configuration) namedIn(path string) string {
-	for _, b := range c.binds {
-		if c.needs(b, path) {
-			return b.File.Path
-		}
-		for _, list := range haproxyconf.ReadFiles(b.paths("crt-list")) {
-			for l := range list.Lines() {
-				if l.Words[0] == path {
-					return list.Path
-				}
-			}
-		}
-	}
-	return c.fileWith(path)
-}
-
-// needs reports whether a bind line has only a path's directory, and cannot do without the file. Without strict-sni, the first file is
-// the default certificate. With it, an empty directory causes a warning.
-func (c configuration) needs(b bind, path string) bool {
-	dir := filepath.Dir(path)
-	if b.has("crt-list") || !slices.Equal(b.paths("crt"), []string{dir}) {
-		return false
-	}
-	isStrict := c.isStrict(b)
-	if isStrict && !c.hasGlobal("zero-warning") {
-		return false
-	}
-	files, _ := os.ReadDir(dir) // A missing directory has no first file.
-	if isStrict {
-		return len(files) == 1
-	}
-	return len(files) > 0 && files[0].Name() == filepath.Base(path)
-}
-
 // isStrict reports whether a bind line has no default certificate.
 func (c configuration) isStrict(b bind) bool {
 	return b.has("strict-sni") || c.hasGlobal("strict-sni") && !b.has("no-strict-sni")
@@ -115,8 +78,9 @@ func (c configuration) directoryBinds(dir certs.Dir) []bind {
 // contentAtStart returns what HAProxy would load now.
 func (c configuration) contentAtStart(goal certs.Goal) content {
 	found := newContent(c.hasDirectory(goal.Dir))
+	userOf := c.users(goal.Dir)
 	for _, f := range goal.Files {
-		if found.HasDirectory || c.namedIn(f.Path) != "" {
+		if found.HasDirectory || userOf(f.Path) != "" {
 			found.IDs[f.Name] = https.IDOf(f.Chain)
 		}
 	}

@@ -224,6 +224,12 @@ func TestNamedIn(t *testing.T) {
 	r := newRig(t)
 	path := r.put("a.test", issue("a.test")).Path
 	r.write("list", path+" a.test\n")
+	r.write("relative", "a.test.pem\n")
+	base := "\nglobal\ncrt-base " + r.goal.Dir.Certs()
+	links := t.TempDir()
+	if err := os.Symlink(path, links+"/site.pem"); err != nil {
+		t.Fatal(err)
+	}
 	for options, want := range map[string]string{
 		"crt " + r.goal.Dir.Certs() + " strict-sni # " + path:             "",
 		"crt " + r.goal.Dir.Certs() + " strict-sni\nglobal\nzero-warning": r.dir + "/frontend.cfg",
@@ -231,6 +237,11 @@ func TestNamedIn(t *testing.T) {
 		"crt " + r.goal.Dir.Certs():                                       r.dir + "/frontend.cfg",
 		"crt " + path:                                                     r.dir + "/frontend.cfg",
 		"crt-list " + r.dir + "/list":                                     r.dir + "/list",
+		"crt a.test.pem" + base:                                           r.dir + "/frontend.cfg",
+		"crt b.test.pem" + base:                                           "",
+		"crt-list " + r.dir + "/relative" + base:                          r.dir + "/relative",
+		"crt " + links:                                                    r.dir + "/frontend.cfg",
+		"crt " + links + "/site.pem":                                      r.dir + "/frontend.cfg",
 	} {
 		r.write("frontend.cfg", "frontend www\nbind :443 ssl "+options+"\n")
 		if got := r.target.Certificates.ReadUsers(r.goal.Dir)(path); got != want {

@@ -121,6 +121,6 @@ func (o *Outlet) apply(ctx context.Context, goal certs.Goal, latest reload) (vie
 }
 
 // ReadUsers implements [certs.Outlet].
-func (o *Outlet) ReadUsers(certs.Dir) certs.Users {
-	return readConfiguration(o.haproxy.Files()).namedIn
+func (o *Outlet) ReadUsers(dir certs.Dir) certs.Users {
+	return readConfiguration(o.haproxy.Files()).users(dir)
 }

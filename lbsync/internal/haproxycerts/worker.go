@@ -137,7 +137,7 @@ func (w *worker) audit(ctx context.Context, st *store, files []orderedFile) erro
 // installAll adds the new paths first, because a name may be moving there from a file that is about to lose it.
 func (w *worker) installAll(ctx context.Context, st *store, files []orderedFile, v *view) error {
 	added := slices.DeleteFunc(slices.Clone(files), func(f orderedFile) bool { return st.stored[f.Path] })
-	for _, f := range slices.Concat(added, files) {
+	for _, f := range slices.Concat(added, files) { // The second visit restores the order among overlapping certificates.
 		if !st.hasDirectory && !st.stored[f.Path] {
 			continue
 		}

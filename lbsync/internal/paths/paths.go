@@ -16,11 +16,11 @@ func AreSame(a, b string) bool {
 
 // IsAmong reports whether a path leads to the same file as one of the others.
 func IsAmong(path string, others []string) bool {
-	return slices.ContainsFunc(others, func(other string) bool { return resolve(other) == resolve(path) })
+	return slices.ContainsFunc(others, func(other string) bool { return Resolve(other) == Resolve(path) })
 }
 
-// resolve returns the absolute path without symbolic links. os.SameFile would fail while lbsync replaces the file.
-func resolve(path string) string {
+// Resolve returns the absolute path without symbolic links. os.SameFile would fail while lbsync replaces the file.
+func Resolve(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
 	}
