@@ -122,7 +122,7 @@ input. This needs no "https enable", and the hook of another ACME client can rep
 			return o.Set(cmd.Context(), upload, sitekeys.SystemRoots(), force)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "set it and redirect to it even if browsers may refuse it")
+	cmd.Flags().BoolVar(&force, "force", false, "use the certificate, with a redirect, even if browsers may refuse it")
 	settings.CommandLineOnly(cmd.Flags())
 	flags.registerWait(cmd)
 	flags.register(cmd.Flags())

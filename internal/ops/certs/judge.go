@@ -141,7 +141,7 @@ func judgeServing(s status.Site, b status.SiteBalancer) finding {
 	case !wantsRedirect:
 		return finding{wait.Met, "serves HTTPS"}
 	case s.Wanted.IsHeldBack:
-		return finding{warning, "serves HTTPS, but " + isHeldBack}
+		return finding{warning, "serves HTTPS, but " + awaitsChain}
 	case len(b.Lines) > 0:
 		return finding{warning, "serves HTTPS, but does not redirect plain HTTP" + seeLines}
 	case !s.Wanted.Redirects && slices.ContainsFunc(s.Balancers, holdsBack):

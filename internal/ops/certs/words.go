@@ -21,7 +21,7 @@ const (
 	isOlder     = "its lbsync is too old to install certificates; upgrade it"
 	usesScript  = `its lbsync is older and cannot confirm; after "rollcall-https join", it follows the CA's certificates within a minute`
 	isUntrusted = "the certificate's CA is not trusted there, so browsers may refuse it, and plain HTTP is not redirected"
-	isHeldBack  = `plain HTTP is not redirected until you upload a complete chain from a CA, or repeat "registry https set" with --force`
+	awaitsChain = `plain HTTP is not redirected until you upload a complete chain from a CA, or repeat "registry https set" with --force`
 )
 
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
@@ -55,7 +55,7 @@ func redirection(mode https.Mode) string {
 
 func redirectionOf(s https.Site) string {
 	if s.IsHeldBack && s.Mode == https.On {
-		return isHeldBack
+		return awaitsChain
 	}
 	return redirection(s.Mode)
 }
