@@ -3,6 +3,7 @@ package certs
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"maps"
@@ -197,10 +198,23 @@ func (r *round) isExpected(name https.Name) bool {
 // shadows reports whether HAProxy might prefer a file to a valid one. It takes the names from the certificate, and exact ones win.
 func (r *round) shadows(f *file) bool {
 	isValid := func(other *file) bool { return other != nil && !other.hasExpired(r.now) }
-	return slices.ContainsFunc(f.leaf().DNSNames, func(listed string) bool {
+	return r.outranksRSA(f) || slices.ContainsFunc(f.leaf().DNSNames, func(listed string) bool {
 		name := https.Name(strings.ToLower(listed))
 		return isValid(r.files[name]) || isValid(r.files[name.Wildcard()])
 	})
+}
+
+// outranksRSA reports whether a file has ECDSA, and covers a name with a valid RSA certificate. HAProxy then prefers even a wildcard.
+func (r *round) outranksRSA(f *file) bool {
+	if f.leaf().PublicKeyAlgorithm != x509.ECDSA {
+		return false
+	}
+	for name, other := range r.files {
+		if other.leaf().PublicKeyAlgorithm == x509.RSA && !other.hasExpired(r.now) && https.Covers(f.leaf(), name) {
+			return true
+		}
+	}
+	return false
 }
 
 // deleteLeft deletes the files that no load balancer has any more.

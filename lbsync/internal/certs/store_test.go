@@ -1,6 +1,8 @@
 package certs
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
 	"errors"
 	"fmt"
 	"maps"
@@ -178,6 +180,19 @@ func TestNoFileShadowsAnother(t *testing.T) {
 		time.Sleep(time.Hour)
 		r.wantFault("a.test", "expired")
 		r.wantFiles("b.test=issued")
+	})
+	play(t, "expired wildcard above RSA", func(r *rig) {
+		r.upload("wild", time.Hour, "*.w.test")
+		r.settle()
+		time.Sleep(time.Hour)
+		key, err := rsa.GenerateKey(rand.Reader, 2048)
+		must(r.t, err)
+		pair := trusted.IssueFor(key, time.Now(), time.Now().Add(day), "a.w.test")
+		r.labels[https.IDOf(pair.Chain())] = "rsa"
+		r.store(https.UploadedDir, pair)
+		r.settle()
+		r.settle()
+		r.wantFiles("a.w.test=rsa")
 	})
 }
 

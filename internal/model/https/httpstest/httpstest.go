@@ -34,11 +34,16 @@ func NewCA(name string) Pair {
 
 // Issue returns a leaf that this CA has signed.
 func (p Pair) Issue(start, end time.Time, names ...string) Pair {
+	return p.IssueFor(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), start, end, names...)
+}
+
+// IssueFor is [Pair.Issue] with a given key.
+func (p Pair) IssueFor(key crypto.Signer, start, end time.Time, names ...string) Pair {
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: names[0]}, DNSNames: names, NotBefore: start, NotAfter: end,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	return p.sign(template, must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))
+	return p.sign(template, key)
 }
 
 func (p Pair) sign(template *x509.Certificate, key crypto.Signer) Pair {
