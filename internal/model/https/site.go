@@ -72,7 +72,7 @@ func (s *State) Sites(routes route.Entries, now time.Time) Sites {
 	var all Sites
 	for _, name := range slices.Compact(names) {
 		site := Site{Name: name, Mode: s.ModeOf(name), Routes: routed[name], Err: cmp.Or(s.Uploaded[name].Err, s.Issued[name].Err)}
-		covering := slices.Concat(uploads[name], uploads[name.Wildcard()])
+		covering := withoutSuspectSuccessors(slices.Concat(uploads[name], uploads[name.Wildcard()]))
 		site.hasUpload = len(covering) > 0
 		s.chooseCertificate(&site, covering, now)
 		s.decide(&site, covering, now)
@@ -103,6 +103,14 @@ func (s *State) uploadsByName() map[Name][]candidate {
 		}
 	}
 	return byName
+}
+
+// withoutSuspectSuccessors keeps a suspect upload from following a sound one, whose visitors would then get an error.
+func withoutSuspectSuccessors(uploads []candidate) []candidate {
+	if len(uploads) == 0 || uploads[0].IsSuspect {
+		return uploads
+	}
+	return slices.DeleteFunc(uploads, func(c candidate) bool { return c.IsSuspect })
 }
 
 // chooseCertificate takes the first valid one: an upload with the name, an uploaded wildcard, and then the CA's. One that is in its last

@@ -58,6 +58,7 @@ func shopOf(parts []keys) https.Site {
 
 func TestSiteDecisions(t *testing.T) {
 	upload := https.Origin{Stored: today, IsUploaded: true}
+	suspect := https.Origin{Stored: today, IsUploaded: true, IsSuspect: true}
 	ending := testCA.Issue(onDay(-60), today.Add(9*time.Minute), string(wildcard))
 	var (
 		script       = keys{https.EmailKey: "ops@example.com", https.CAKey: https.LetsEncrypt}
@@ -78,6 +79,7 @@ func TestSiteDecisions(t *testing.T) {
 		ownOverdue   = keys{shop.Key(https.UploadedDir): stored(upload, 19, string(shop))}
 		lastMinutes  = keys{wildcard.Key(https.UploadedDir): ending.Stored(https.Origin{Stored: onDay(-60), IsUploaded: true}).Text()}
 		justUploaded = keys{wildcard.Key(https.UploadedDir): ending.Stored(upload).Text()}
+		coverSuspect = keys{wildcard.Key(https.UploadedDir): stored(suspect, 30, string(wildcard))}
 		domainOff    = keys{wildcard.Key(https.ModesDir): "off"}
 	)
 	mode := func(mode https.Mode) keys { return keys{shop.Key(https.ModesDir): string(mode)} }
@@ -108,6 +110,7 @@ func TestSiteDecisions(t *testing.T) {
 		{"before enable", []keys{script, routed, coverOverdue}, "uploaded/*.example.com expected"},
 		{"with its own ACME client", []keys{enabled, routed, ownClient, coverOverdue}, "uploaded/*.example.com expected"},
 		{"an overdue upload below a wildcard", []keys{enabled, routed, ownOverdue, covered}, "uploaded/shop.example.com expected"},
+		{"below a self-signed one", []keys{enabled, routed, ownOverdue, coverSuspect}, "uploaded/shop.example.com managed expected"},
 		{"a successor that waits", []keys{enabled, routed, coverOverdue, issued}, "uploaded/*.example.com managed expected"},
 		{"the last minutes", []keys{enabled, routed, lastMinutes, issued}, "certs/shop.example.com managed expected"},
 		{"without a successor", []keys{enabled, routed, lastMinutes}, "uploaded/*.example.com managed expected"},

@@ -39,7 +39,7 @@ func (o Operator) Set(ctx context.Context, u Upload, roots *x509.CertPool, force
 	}
 	refusal := found.defect
 	if refusal == "" && found.distrust != "" {
-		refusal = v.objection(c, found.distrust, p.Names, roots)
+		refusal = v.objection(c, found, p.Names, roots)
 	}
 	if refusal != "" && !force {
 		return ops.Refuse("certificate not set: %s. Use --force to set it anyway", refusal)

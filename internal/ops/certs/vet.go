@@ -91,7 +91,7 @@ func (u Upload) brokenLink(roots *x509.CertPool, now time.Time) string {
 }
 
 // objection returns why an untrusted upload must not replace what the visitors of some names get now. It is empty for no reason.
-func (v view) objection(c *https.Certificate, distrust string, names []https.Name, roots *x509.CertPool) string {
+func (v view) objection(c *https.Certificate, found verdict, names []https.Name, roots *x509.CertPool) string {
 	var trusted, complete []https.Name
 	isSelfSigned := https.IsSelfSigned(c.Leaf())
 	for _, name := range names {
@@ -100,16 +100,16 @@ func (v view) objection(c *https.Certificate, distrust string, names []https.Nam
 		case !v.isValid(previous):
 		case sitekeys.IsTrusted(previous.Chain, roots, v.now):
 			trusted = append(trusted, name)
-		case !site.Redirects || len(c.Chain) > 1:
-		case hasIntermediateOf(previous, c.Leaf()), isSelfSigned && !https.IsSelfSigned(previous.Leaf()):
+		case !site.Redirects || !found.isSuspect:
+		case slices.ContainsFunc(previous.Chain[1:], isIntermediate), isSelfSigned && !https.IsSelfSigned(previous.Leaf()):
 			complete = append(complete, name)
 		}
 	}
 	switch {
 	case len(trusted) > 0:
-		return fmt.Sprintf("it would replace a trusted one for %s, and %s", list(trusted), distrust)
+		return fmt.Sprintf("it would replace a trusted one for %s, and %s", list(trusted), found.distrust)
 	case len(complete) > 0:
-		return fmt.Sprintf("it would replace a complete chain for %s, and %s", list(complete), distrust)
+		return fmt.Sprintf("it would replace a complete chain for %s, and %s", list(complete), found.distrust)
 	}
 	return ""
 }

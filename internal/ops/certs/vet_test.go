@@ -126,6 +126,8 @@ func TestSuspectUpload(t *testing.T) {
 		c.set(shop.Key(https.ConfirmedDir), https.Yes)
 		c.files = filesOf(shopLeaf(issuerCA))
 		c.run("set-files", 4, "would replace a complete chain for shop.example.com, and the chain lacks")
+		c.files = filesOf(c.customLeaf(httpstest.NewCA("Next issuer"), privateCA.Key))
+		c.run("set-files", 4, "would replace a complete chain for shop.example.com, and the chain lacks")
 		c.files = filesOf(shopLeaf(privateCA).SelfSigned())
 		c.run("set-files", 4, "would replace a complete chain for shop.example.com, and it is self-signed")
 	})
