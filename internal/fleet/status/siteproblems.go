@@ -152,7 +152,7 @@ func (s *Site) renewalAction() string {
 	case !s.Wanted.IsManaged:
 		return `The nodes do not renew it. Run "registry https add %s", or upload one with "registry https set CHAIN KEY".`
 	case s.Error != "":
-		return `Fix the cause, then run "registry https renew %s --wait 1m".`
+		return `Unless the cause lies with the CA, fix it and run "registry https renew %s --wait 1m".`
 	}
 	return `Run "registry https renew %s --wait 1m", which prints the cause if it fails.`
 }

@@ -77,7 +77,11 @@ func (o Operator) Renew(ctx context.Context, names []https.Name) error {
 		previous := idOf(v.Issued[name].Certificate)
 		p.edits = append(p.edits, request(name, previous))
 		p.expect(goal{name: name, needsIssued: true, replaces: previous})
-		p.remarks.add(name, "gets a new certificate and key")
+		remark := "gets a new certificate and key"
+		if order := v.Orders[name]; order.CA == v.CA && order.History.HeldUntil.After(v.now) {
+			remark += " at " + moment(order.History.HeldUntil) + ", because the CA has asked for a pause until then"
+		}
+		p.remarks.add(name, remark)
 	}
 	return o.apply(ctx, v, p)
 }

@@ -45,10 +45,11 @@ func TestRepeatedRouteSetSparesANameThatKeepsFailing(t *testing.T) {
 		c.fail(true)
 		order := c.state().Orders[shop]
 		order.History.Failures = 100
+		order.History.HeldUntil = time.Now().Add(time.Hour)
 		c.set(shop.Key(https.OrdersDir), order.Text())
 		c.run("route shop.example.com blue on --wait", 5, "https renew shop.example.com")
 		c.wantWritten("modes/shop.example.com /_routes/shop.example.com")
-		c.run("renew shop.example.com", 0, "")
+		c.run("renew shop.example.com", 0, "at 2000-01-01 01:00 UTC, because the CA has asked for a pause")
 		c.wantWritten("requests/shop.example.com")
 	})
 }

@@ -212,6 +212,16 @@ func TestBusySecondsCostSeconds(t *testing.T) {
 	}
 }
 
+func TestMaintenanceIsReportedWithItsEnd(t *testing.T) {
+	down := testca.Refuse(testca.Problem("serverInternal", 503, "maintenance"), 10*time.Minute)
+	withCA(t, 3, testca.Faults{At: testca.NewAccount, Handler: down}, func(c *cluster, ca *testca.CA) {
+		o := c.awaitError(2 * time.Second)
+		c.expect(o.Error == "maintenance" && time.Until(o.RetryAt).Round(time.Minute) == 10*time.Minute, "the CA's words and time")
+		ca.Set(testca.Faults{})
+		c.awaitNew(10*time.Minute+time.Second, nil)
+	})
+}
+
 func TestLongOutageGetsFewRequests(t *testing.T) {
 	withCA(t, 3, testca.Faults{At: testca.NewOrder, Handler: busy}, func(c *cluster, ca *testca.CA) {
 		time.Sleep(4 * time.Hour)

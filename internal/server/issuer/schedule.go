@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"time"
 
@@ -171,13 +172,17 @@ func (f facts) planAttempt(turn time.Time) step {
 	if f.login.at.Before(f.since) && !failed.heldUntil.After(f.now) {
 		return retry
 	}
-	if !failed.isRefusal { // The fault may be this node's alone, so all others get their turn first.
+	isDown := failed.status == http.StatusServiceUnavailable && failed.heldUntil.After(f.now)
+	if !failed.isRefusal && !isDown { // The fault may be this node's alone, so all others get their turn first.
 		turn = later(turn, f.lastAttempt).Add(2 * time.Duration(len(f.alive)) * f.turnLength())
 	}
 	failed.obstacle = noLogin
 	note := f.planNote(turn, failed)
 	if note.at.After(later(retry.at, f.now)) {
 		return retry
+	}
+	if isDown {
+		note.order.RetryAt = failed.heldUntil
 	}
 	return note
 }
