@@ -46,6 +46,7 @@ func (l *ledger) load() {
 	}
 	if err == nil && saved.Facts != nil {
 		saved.upgrade(savedAt(l.path))
+		maps.DeleteFunc(saved.Facts, func(key string, _ fact) bool { return l.ignores(key) }) // An earlier release has kept more keys.
 		l.continueFrom(saved)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Warn("failed to load saved registry state", "file", l.path, "error", err)

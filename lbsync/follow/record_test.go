@@ -190,6 +190,17 @@ func ledgerFrom(t *testing.T, content, endpoint string) *ledger {
 	return Options{Source: source, Logger: slog.New(slog.DiscardHandler)}.newLedger("/_drain", path, drainRules)
 }
 
+// No listing has such a fact, so the registry would seem to have lost it.
+func TestLedgerDropsSavedKeysThatItIgnores(t *testing.T) {
+	t.Parallel()
+	l := ledgerFrom(t, `{"facts":{"email":{"at":60000,"value":"ops@a.test"},"enabled":{"at":60000,"value":"yes"}}}`, "http://127.0.0.1:4001")
+	l.ledgerRules = certificateRules
+	l.load()
+	if got := l.values(); len(got) != 1 || got["enabled"] != https.Yes {
+		t.Errorf("got %v", got)
+	}
+}
+
 // The second moment is from a node that had crashed, and lies far ahead.
 func TestLedgerOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
