@@ -154,15 +154,24 @@ func (a *advisor) adviseCertificate(name https.Name) {
 	if !listens || needsDirective {
 		a.adviseHTTP2(target.block)
 	}
+	if listens && !target.hasCopies && len(target.block.Find("ssl_certificate")) == 0 {
+		a.adviseUploads(a.http) // The include takes the place of the certificates that the block inherits.
+	}
 	a.adviseDeletions(target)
 	a.adviseHeader([]*nginxconf.Directive{target.block, a.http})
 }
 
-func (a *advisor) adviseDeletions(target match) {
-	for _, d := range target.block.Find("ssl_certificate") {
+func (a *advisor) adviseUploads(block *nginxconf.Directive) {
+	for _, d := range block.Find("ssl_certificate") {
 		if a.direct[a.pathOf(d)] == "" {
 			a.add(`First upload this certificate with "registry https set"`, d)
 		}
+	}
+}
+
+func (a *advisor) adviseDeletions(target match) {
+	a.adviseUploads(target.block)
+	for _, d := range target.block.Find("ssl_certificate") {
 		a.add("Delete this ssl_certificate and its ssl_certificate_key", d)
 	}
 	if exit := target.exits[""]; exit != nil && leadsToHTTPS(exit) {

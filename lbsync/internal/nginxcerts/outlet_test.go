@@ -349,3 +349,17 @@ func TestManyCertificates(t *testing.T) {
 		r.wantSite("site-99.example.com")
 	}
 }
+
+// The printed include would take an inherited certificate from the names that have it.
+func TestInheritedCertificateIsUploadedFirst(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	own := ca.Issue(time.Now(), time.Now().Add(time.Hour), "*.example.org")
+	r.must(os.WriteFile(r.root+"/wild.pem", append(own.CertPEM(), own.KeyPEM()...), 0o600))
+	r.issue(shop)
+	const inherited = "ssl_certificate ROOT/wild.pem;\nssl_certificate_key ROOT/wild.pem;\n"
+	r.start(inherited + "server {\nlisten ADDR:80;\nlisten ADDR:443 ssl;\n" + proxy + "}\n")
+	if lines := strings.Join(r.sync().Lines, "\n"); !strings.Contains(lines, "First upload this certificate") {
+		t.Errorf("got:\n%s", lines)
+	}
+}
