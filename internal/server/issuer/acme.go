@@ -154,7 +154,7 @@ func httpChallenge(a acme.Authorization) (acme.Challenge, error) {
 	return a.Challenges[i], nil
 }
 
-// finalize returns the valid order. After an error, only the order's status tells whether the CA has signed.
+// finalize returns the valid order. After an error, it reads the order's status, because the CA may have signed.
 func (c *call) finalize(ctx context.Context, p orderParams, order acme.Order) (acme.Order, error) {
 	csr, err := acmez.NewCSR(p.key, []string{string(p.name)})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,8 +67,8 @@ const submit = size => {
 };
 </script>`
 
-// startBrowsedHost starts the host "one", which serves [browsedPage]. It reads no upload to /stall.
-func startBrowsedHost(t *testing.T) *host {
+// startBrowsedHost starts the host "one", which serves [browsedPage]. It counts the uploads to /stall, and reads none of them.
+func startBrowsedHost(t *testing.T, stalled *atomic.Int64) *host {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, browsedPage) })
@@ -75,7 +76,10 @@ func startBrowsedHost(t *testing.T) *host {
 		size, _ := io.Copy(io.Discard, r.Body) // The size shows a failure.
 		fmt.Fprint(w, size)
 	})
-	mux.HandleFunc("/stall", func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	mux.HandleFunc("/stall", func(http.ResponseWriter, *http.Request) {
+		stalled.Add(1)
+		<-t.Context().Done()
+	})
 	mux.HandleFunc("/apache", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Upgrade", "h2,h2c")
 		w.Header().Set("Connection", "Upgrade, Keep-Alive")
@@ -112,6 +116,7 @@ type browsedSite struct {
 	balancer *testsite.Balancer
 	isNginx  bool
 	pair     httpstest.Pair
+	stalled  atomic.Int64
 }
 
 func startBrowsedSite(t *testing.T, program string) *browsedSite {
@@ -121,7 +126,7 @@ func startBrowsedSite(t *testing.T, program string) *browsedSite {
 	ca := startPebbleCA(t, "127.0.0.1", time.Hour)
 	s := &browsedSite{securedSite: &securedSite{site: startSite(t, testsite.Options{Env: ca.env}), ca: ca}, isNginx: program == "nginx"}
 	s.pair = issueForMonth(s.ownCA(), browsedName)
-	s.list(t, startBrowsedHost(t))
+	s.list(t, startBrowsedHost(t, &s.stalled))
 	b := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb", Nginx: s.isNginx, Bind: ca.balancerBind(1)})
 	if s.isNginx {
 		must(t, os.Chmod(filepath.Dir(b.Path("")), 0o755)) // nginx's workers pass through it.

@@ -13,7 +13,10 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-var httpsUploads = flag.Int("https.uploads", 0, "how many stalled uploads TestHTTPSUploadMemory measures; 0 skips it")
+var httpsUploads = flag.Int("https.uploads", 10, "how many stalled uploads TestHTTPSUploadMemory measures")
+
+// maxUploadMemory leaves room for HAProxy 3.2, whose own window is the largest.
+const maxUploadMemory = 4 << 20
 
 // residentMemory returns the bytes that the children of a process hold.
 func residentMemory(t *testing.T, parent int) (size int) {
@@ -29,8 +32,8 @@ func residentMemory(t *testing.T, parent int) (size int) {
 	return size
 }
 
-// logUploadMemory starts uploads that the host does not read, each on a connection of its own. They last until the test ends.
-func (s *browsedSite) logUploadMemory(t *testing.T, scheme string) {
+// checkUploadMemory starts uploads that the host does not read, each on a connection of its own. They last until the test ends.
+func (s *browsedSite) checkUploadMemory(t *testing.T, scheme string) {
 	t.Helper()
 	const fillTime = 5 * time.Second
 	before := residentMemory(t, s.balancer.Proxy.PID())
@@ -46,22 +49,25 @@ func (s *browsedSite) logUploadMemory(t *testing.T, scheme string) {
 			}
 		}()
 	}
+	pollSlowly(t, time.Minute, "all uploads reach the host", func() bool { return s.stalled.Load() >= int64(*httpsUploads) })
 	time.Sleep(fillTime)
 	added := residentMemory(t, s.balancer.Proxy.PID()) - before
-	t.Logf("%s: %d kB for each upload", scheme, added / *httpsUploads / 1000)
+	each := added / *httpsUploads
+	t.Logf("%s: %d kB for each upload", scheme, each/1000)
+	if before == 0 || each > maxUploadMemory {
+		t.Errorf("the workers had %d kB, and may gain at most %d kB for each upload", before/1000, maxUploadMemory/1000)
+	}
 }
 
-// This only measures, for docs/performance.md.
+// A stalled upload costs a load balancer about one window, not its whole size. The figures are for docs/performance.md.
 func TestHTTPSUploadMemory(t *testing.T) {
-	if *httpsUploads == 0 {
-		t.Skip("it needs -https.uploads")
-	}
+	runsLong(t)
 	for _, program := range []string{"haproxy", "nginx"} {
-		t.Run(program+" by HTTP", func(t *testing.T) { startBrowsedSite(t, program).logUploadMemory(t, "http") })
+		t.Run(program+" by HTTP", func(t *testing.T) { startBrowsedSite(t, program).checkUploadMemory(t, "http") })
 		t.Run(program+" by HTTPS", func(t *testing.T) {
 			s := startBrowsedSite(t, program)
 			s.secure(t)
-			s.logUploadMemory(t, "https")
+			s.checkUploadMemory(t, "https")
 		})
 	}
 }

@@ -14,8 +14,10 @@ import (
 type plan struct {
 	certs.Goal
 	*layout
-	// copies are those of the goal's files, and placeholders those of its names without one.
-	copies, placeholders copyNames
+	// copies has the encrypted copy of each name's certificate.
+	copies copyNames
+	// placeholders has the placeholder's copy for each name that has no certificate yet.
+	placeholders copyNames
 	// direct has the name of each certificate whose path is in the operator's files, by that path.
 	direct map[string]https.Name
 }
