@@ -128,7 +128,7 @@ func (s *Syncer) newCertificates(cfg *config.Config, o Options) (*certs.Manager,
 	if s.follower.Certificates == nil || !slices.ContainsFunc(o.Targets, func(t Target) bool { return t.Certificates != nil }) {
 		return nil, nil
 	}
-	dir, err := filepath.Abs(filepath.Join(filepath.Dir(cfg.TLS.CACert), "https"))
+	dir, err := filepath.Abs(string(certs.DirBeside(cfg.TLS.CACert)))
 	if err != nil {
 		return nil, err
 	}

@@ -117,6 +117,7 @@ nginx:
     # template: /etc/rollcall/nginx.conf.tmpl
     verify: 127.0.0.1:8999                # where nginx reports the loaded version of this file
     # routes: true                        # define $rollcall_route
+    # locations: /etc/nginx/locations.conf  # write "location /" with the services' settings; needs routes
     # zone: eu-1a
     # reloads: {min_gap: 400ms, per_minute: 100, jitter: 100ms}
     check: [nginx, -t]

@@ -2,8 +2,6 @@ package nginx
 
 import (
 	"context"
-	"fmt"
-	"hash/crc32"
 	"slices"
 	"strconv"
 
@@ -13,10 +11,7 @@ import (
 
 // newOutlet gives the outlet only what never changes in the driver, because another goroutine uses it.
 func (d *Driver) newOutlet() *nginxcerts.Outlet {
-	nginx := nginxcerts.Nginx{Main: d.main, Subdir: "nginx", Process: d.processFinder()}
-	if d.main != defaultMain { // The machine may have another nginx.
-		nginx.Subdir = fmt.Sprintf("nginx-%08x", crc32.ChecksumIEEE([]byte(d.main)))
-	}
+	nginx := nginxcerts.Nginx{Main: d.main, Process: d.processFinder()}
 	if d.conf.Template == "" {
 		nginx.Upstreams = d.conf.Config
 	}

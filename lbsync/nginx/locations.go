@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxlocations"
 	"rollcall/lbsync/internal/nginxroutes"
 )
 
@@ -42,6 +43,21 @@ func (l *locations) add(passes []*nginxroutes.Pass) {
 }
 
 func (l *locations) wantsH2C() bool { return l.wanted[setting.Protocol] == setting.H2C && !l.isStream }
+
+// states returns those of all settings that belong in a location.
+func (l *locations) states() setting.States {
+	states := setting.States{
+		setting.ResponseTimeout: l.timeout(setting.ResponseTimeout),
+		setting.IdleTimeout:     l.timeout(setting.IdleTimeout),
+	}
+	if !l.isStream || l.wanted[setting.RetryOn] != setting.Unavailable {
+		states[setting.RetryOn] = l.retries()
+	}
+	if !l.isStream {
+		states[setting.Protocol] = l.protocol()
+	}
+	return states
+}
 
 // A reading is what one location does about a setting.
 type reading struct {
@@ -139,17 +155,10 @@ func (l *locations) timeout(name setting.Name) setting.State {
 
 // nextUpstream returns the arguments of proxy_next_upstream for a value of [setting.RetryOn].
 func nextUpstream(retryOn string, isStream bool) string {
-	switch {
-	case retryOn == setting.None:
-		return "off"
-	case retryOn == setting.Connect && isStream:
+	if retryOn == setting.Connect && isStream {
 		return "on"
-	case retryOn == setting.Connect:
-		return "error timeout"
-	case retryOn == setting.Unavailable:
-		return "error timeout http_503"
 	}
-	return ""
+	return nginxlocations.NextUpstream(retryOn)
 }
 
 func (l *locations) retries() setting.State {

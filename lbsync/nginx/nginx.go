@@ -79,6 +79,8 @@ type Driver struct {
 	reviewed review
 	keyLimit int // an index of keyLimits
 	outlet   *nginxcerts.Outlet
+	// knowsSticky is nil until nginx has been asked.
+	knowsSticky *bool
 }
 
 // NewTarget makes a target for the syncer. It reads the template and returns an error if it cannot work.
@@ -165,6 +167,9 @@ func (d *Driver) CheckCandidate(ctx context.Context, path string) error {
 // CheckInstalled runs the check command if it checks the whole configuration.
 func (d *Driver) CheckInstalled(ctx context.Context) error {
 	d.workers.noteFile() // Somebody else may have nginx load it.
+	if err := d.writeLocations(); err != nil {
+		return err
+	}
 	if d.conf.Check.HasFile() {
 		return nil
 	}
@@ -190,6 +195,9 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	file, err := smallfile.ReadBalancer(d.conf.Config)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("read installed file: %w", err)
+	}
+	if err := d.writeLocations(); err != nil {
+		return nil, err
 	}
 	r := &reload{main: d.main, before: findProcesses(d.main), marker: d.marker, log: openErrorLog(d.main, d.prefix)}
 	d.workers.update(r.before)

@@ -38,7 +38,7 @@ func loadTemplate(path string) (*template.Template, error) {
 func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 	view := View{Block: d.marker.block()}
 	for _, p := range pools {
-		view.Pools = append(view.Pools, newPool(p, d.options.Services[p.Name]))
+		view.Pools = append(view.Pools, newPool(p, withoutCounting503(d.options.Services[p.Name])))
 	}
 	var out bytes.Buffer
 	if err := d.template.Execute(&out, view); err != nil {
@@ -49,6 +49,9 @@ func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 	}
 	if d.conf.Routes {
 		out.Write(renderRoutes(d.routes, view.Pools, keyLimits[d.keyLimit]))
+	}
+	if d.conf.Locations != "" {
+		out.WriteString(d.renderLocationMaps(view.Pools))
 	}
 	draft, err := d.marker.write(out.Bytes(), "")
 	if err != nil {

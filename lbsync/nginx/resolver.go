@@ -3,6 +3,7 @@ package nginx
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +20,7 @@ import (
 const rereadInterval = 2 * time.Second
 
 // A resolver is the [settings.Resolver] of a driver. An upstream can follow only the balancing method and failing open. The other settings
-// are in the operator's locations, which the resolver compares with the registry.
+// are in locations: in lbsync's, or in the operator's, which the resolver compares with the registry.
 type resolver struct {
 	driver   *Driver
 	revision uint64
@@ -28,6 +29,7 @@ type resolver struct {
 	unread bool
 	readAt time.Time
 	passes *nginxroutes.Passes
+	own    map[*nginxroutes.Pass]bool // those in lbsync's locations
 
 	routes   route.Table
 	routesTo map[string][]route.Name // by service
@@ -65,6 +67,10 @@ func (r *resolver) setFiles(c *nginxconf.Config) {
 	r.files = files
 	r.unread = c.Unread
 	r.passes = nginxroutes.FindPasses(c.Main, r.driver.marker.block())
+	r.own = map[*nginxroutes.Pass]bool{}
+	for _, p := range r.passes.Routed {
+		r.own[p] = r.driver.isOwnPass(p)
+	}
 	r.revision++
 }
 
@@ -90,14 +96,13 @@ func (r *resolver) Resolve(service string, own config.Service, wanted setting.Va
 	states[setting.OutlierDetection] = settings.WithoutEffect(states[setting.OutlierDetection], wanted[setting.OutlierDetection],
 		"nginx has no counters for it; to turn it on only for HAProxy, use outlier_detection in lbsync.yaml there")
 	at := r.locationsOf(service, block.name, wanted)
-	states[setting.ResponseTimeout] = at.timeout(setting.ResponseTimeout)
-	states[setting.IdleTimeout] = at.timeout(setting.IdleTimeout)
-	if !isTCP(own.Balancing) || wanted[setting.RetryOn] != setting.Unavailable {
-		states[setting.RetryOn] = at.retries()
+	if usual := r.usualPass(); usual != nil {
+		followLocations(states, usual, at)
+	} else {
+		maps.Copy(states, at.states())
 	}
 	if !isTCP(own.Balancing) {
-		states[setting.Protocol] = at.protocol()
-		states[setting.Sticky] = stickiness(service, own, states[setting.Balance], wanted[setting.Sticky])
+		states[setting.Sticky] = r.stickiness(service, own, states, wanted[setting.Sticky])
 		states[setting.HTTPCheck] = healthCheck(service, own, wanted[setting.HTTPCheck])
 	}
 	return states
@@ -164,15 +169,17 @@ func balanceOf(method string) string {
 	return words[0]
 }
 
-// stickiness accepts a hash of the address in place of a cookie. It never turns one on: behind a proxy, one host would get all clients.
-func stickiness(service string, own config.Service, balance setting.State, wanted string) setting.State {
+// stickiness accepts a hash of the address if nginx sets no cookie. It never turns one on: behind a proxy, one host would get all clients.
+func (r *resolver) stickiness(service string, own config.Service, states setting.States, wanted string) setting.State {
 	switch {
 	case hasDirective(own.ExtraLines(extraKey), "sticky"):
 		help := settings.RemoveHelp(service, own, "the line sticky of extra.nginx")
 		return setting.State{Value: setting.Cookie, Source: setting.FromYAML}.Against(wanted, help)
 	case wanted != setting.Cookie:
 		return setting.State{Value: setting.None, Source: setting.FromDefault}
-	case balance.Value == setting.SourceIP:
+	case states[setting.Sticky].Source == setting.FromRegistry && r.driver.setsCookies():
+		return states[setting.Sticky]
+	case states[setting.Balance].Value == setting.SourceIP:
 		return setting.State{Value: "by address", Source: setting.FromBalancer, Help: "nginx sets no cookie, and keeps clients by their address"}
 	}
 	help := fmt.Sprintf(`nginx sets no cookie; to keep clients by their address, run "registry service set %s --balance source"`, service)
@@ -199,12 +206,12 @@ func healthCheck(service string, own config.Service, wanted string) setting.Stat
 		"in lbsync.yaml, and reload lbsync", lack, usual, settings.Section(service, own)))
 }
 
-// locationsOf finds those that lead to a service.
+// locationsOf finds those of the operator's that lead to a service.
 func (r *resolver) locationsOf(service, upstream string, wanted setting.Values) locations {
 	at := locations{wanted: wanted, isStream: r.driver.marker.Stream}
 	at.add(r.passes.Naming(upstream))
 	for _, name := range r.routesTo[service] {
-		at.add(r.passes.OfRoute(name, r.routes))
+		at.add(slices.DeleteFunc(slices.Clone(r.passes.OfRoute(name, r.routes)), func(p *nginxroutes.Pass) bool { return r.own[p] }))
 	}
 	if len(at.passes) > 0 || len(wanted) == 0 {
 		return at

@@ -157,8 +157,7 @@ type routeMaps struct {
 func renderRoutes(table route.Table, pools []Pool, maxKey int) []byte {
 	m := routeMaps{table: table, maxKey: maxKey, upstreams: map[string]string{}, variables: map[string]string{}}
 	for _, p := range pools {
-		hasOwnServer := hasDirective(p.Lines, "server")
-		if hasOwnServer || slices.ContainsFunc(p.Servers, func(s Server) bool { return !s.Down }) {
+		if p.hasServer() {
 			m.upstreams[p.service] = p.Name
 		}
 	}
@@ -176,6 +175,11 @@ func renderRoutes(table route.Table, pools []Pool, maxKey int) []byte {
 	}
 	wildcards, hosts := m.entries(byParent, key, noRoute), m.entries(byHost, m.hostKey, "$rollcall_wildcard")
 	return table.AppendComments(fmt.Appendf(nil, routesFormat, otherSpelling, &m.blocks, source, wildcards, hosts))
+}
+
+// hasServer reports whether one is in service, of the registry's or of the operator's.
+func (p *Pool) hasServer() bool {
+	return hasDirective(p.Lines, "server") || slices.ContainsFunc(p.Servers, func(s Server) bool { return !s.Down })
 }
 
 const routesFormat = `

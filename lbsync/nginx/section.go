@@ -30,6 +30,9 @@ func upstreamName(service string, b config.Balancing) string { return cmp.Or(b.U
 // replaces that of balance.
 func upstreamLines(b config.Balancing) []string {
 	extra := b.ExtraLines(extraKey)
+	if b.Cookie != "" {
+		extra = append(slices.Clip(extra), stickyLine(b.Cookie))
+	}
 	if hasDirective(extra, methods...) {
 		return extra
 	}
@@ -98,7 +101,9 @@ func (t *Settings) checkBalancing(v *config.Validator) {
 		if b.Cookie != "" {
 			v.Fault(path+".cookie", "cookie: sticky sessions by cookie are not supported for nginx; use \"balance: %s\" instead", config.Source)
 		}
-		checkLocationKeys(v, path, upstream, b)
+		if t.Locations == "" {
+			checkLocationKeys(v, path, upstream, b)
+		}
 		for _, line := range b.ExtraLines(extraKey) {
 			if !directiveForm.MatchString(line) {
 				v.Fault(path+".extra."+extraKey, "extra: %q must be a single upstream directive, like \"keepalive 32;\"", line)

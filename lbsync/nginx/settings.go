@@ -2,6 +2,7 @@ package nginx
 
 import (
 	"net/netip"
+	"path/filepath"
 
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
@@ -21,6 +22,9 @@ type Settings struct {
 	Verify string `yaml:"verify"`
 	// Routes has the file define $rollcall_route, which the operator's location uses by [RouteRules].
 	Routes bool `yaml:"routes"`
+	// Locations is the path of a second file, for the operator's server block. It has "location /", which follows the routes and the
+	// settings of each service. Empty is none.
+	Locations string `yaml:"locations"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`
 	// Pace bounds the reloads.
@@ -48,6 +52,12 @@ func (t *Settings) Validate(v *config.Validator, at string) {
 		v.Routes(at + ".routes")
 		if len(t.Services) > 0 && isTCP(v.Service(t.Services[0]).Balancing) {
 			v.Fault(at+".routes", "routes need services with mode http")
+		}
+	}
+	if t.Locations != "" {
+		v.Unique(at+".locations", filepath.Clean(t.Locations))
+		if !t.Routes {
+			v.Fault(at+".locations", `locations needs "routes: true"`)
 		}
 	}
 	v.Zone(at+".zone", t.Zone)

@@ -67,6 +67,8 @@ type Server struct {
 	// FailTimeout is for how long nginx takes the server out when it fails, such as 5s. It is short if nothing stands in for the server.
 	FailTimeout string
 	Zone        string
+	// Cookie is the value of the sticky cookie for this server; empty without sticky sessions.
+	Cookie string
 	// Key is the last part of the entry's key, such as fe1; empty if it has unusual characters, and for fallback servers.
 	Key string
 	// Tags are those of the entry's value. A tag that is missing is empty.
@@ -134,6 +136,11 @@ func newPool(p pool.Pool, service config.Service) Pool {
 			Down:   !serving(s) || s.Backup && !canBackUp && anyServing,
 			Backup: s.Backup && canBackUp && anyPrimary,
 		})
+	}
+	if b.Cookie != "" {
+		for i, s := range p.Servers {
+			out.Servers[i].Cookie = cookieValue(p.Name, s.Addr)
+		}
 	}
 	out.limitFailures(b)
 	return out

@@ -14,6 +14,9 @@ import (
 // A Dir has a machine's files for HTTPS, usually /etc/rollcall/https. The load balancer starts with them, without the registry.
 type Dir string
 
+// DirBeside returns that of a machine with the cluster's CA certificate at a path.
+func DirBeside(caCert string) Dir { return Dir(filepath.Join(filepath.Dir(caCert), "https")) }
+
 // Certs returns the directory that has nothing but the certificates' files.
 func (d Dir) Certs() string { return filepath.Join(string(d), "certs") }
 

@@ -21,6 +21,7 @@ const (
 	httpFile     = "http.conf"
 	serverFile   = "server.conf"
 	plainFile    = "plain.conf"
+	listenFile   = "listen.conf"
 	passwordFile = "password"
 	recordFile   = "loaded.json"
 	copiesDir    = "copies"

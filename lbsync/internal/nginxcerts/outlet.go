@@ -7,7 +7,8 @@
 // inherit the password from the master, which reads it as root. A worker opens a copy twice, for the chain and for the key, so a copy never
 // changes: a renewal writes another one, and needs a reload.
 //
-// Directives that can conflict with the operator's or depend on nginx's version, such as listen, are advice and never part of the files.
+// Directives that can conflict with the operator's or depend on nginx's version, such as listen, are advice. Only the server block of
+// "registry join" leaves its listen lines to lbsync.
 package nginxcerts
 
 import (
@@ -26,8 +27,6 @@ import (
 type Nginx struct {
 	// Main is nginx's main file. Upstreams is a file without server blocks for visitors, which need not be read.
 	Main, Upstreams string
-	// Subdir is the name of the outlet's directory in [certs.Dir].
-	Subdir string
 	// Test runs "nginx -t" on a file for the http block. It is nil if lbsync cannot run nginx.
 	Test func(ctx context.Context, path string) error
 	// Process returns [certs.Outcome].Process.
@@ -54,7 +53,7 @@ func (o *Outlet) BeginReload() (confirm func()) { return o.record.beginReload() 
 func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, error) {
 	o.record.writing.Lock()
 	defer o.record.writing.Unlock()
-	dir := o.dirIn(goal.Dir)
+	dir := dirOf(goal.Dir, o.nginx.Main)
 	copies, err := dir.writeCopies(goal.Files)
 	if err != nil {
 		return certs.Outcome{}, fmt.Errorf("copy the certificates for nginx: %w", err)
@@ -63,7 +62,11 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	if err != nil {
 		return certs.Outcome{}, fmt.Errorf("write a placeholder certificate for nginx: %w", err)
 	}
-	p := newPlan(goal, copies, placeholders, newLayout(o.read(dir), dir))
+	l, obstacle, err := o.readLayout(ctx, dir, goal.IsOff)
+	if err != nil {
+		return certs.Outcome{}, fmt.Errorf("write nginx's lines for port 443: %w", err)
+	}
+	p := newPlan(goal, copies, placeholders, l)
 	if err := dir.writeIncludes(p); err != nil {
 		return certs.Outcome{}, fmt.Errorf("write nginx's files for HTTPS: %w", err)
 	}
@@ -73,7 +76,10 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 	}
 	outcome := p.outcome(running)
 	outcome.Process = o.nginx.Process(ctx)
-	outcome.Advice, outcome.Lines = advise(p, func() bool { return o.knowsHTTP2Directive(ctx) })
+	outcome.Advice = obstacle
+	if obstacle == "" {
+		outcome.Advice, outcome.Lines = advise(p, func() bool { return o.knowsHTTP2Directive(ctx) })
+	}
 	if isCurrent || !outcome.IsConfigured {
 		o.removeUnusedCopies(dir, p.allCopies())
 		return outcome, nil
@@ -87,7 +93,7 @@ func (o *Outlet) Sync(ctx context.Context, goal certs.Goal) (certs.Outcome, erro
 
 // ReadUsers implements [certs.Outlet].
 func (o *Outlet) ReadUsers(dir certs.Dir) certs.Users {
-	l := layout{config: o.read(o.dirIn(dir))}
+	l := layout{config: o.read(dirOf(dir, o.nginx.Main))}
 	byBase := map[string]string{}
 	for _, d := range l.config.Main.All() {
 		if !namesCertificate(d) {
@@ -103,15 +109,23 @@ func (o *Outlet) ReadUsers(dir certs.Dir) certs.Users {
 	return func(path string) string { return byBase[filepath.Base(path)] }
 }
 
-func (o *Outlet) dirIn(dir certs.Dir) ownDir {
-	return ownDir(filepath.Join(string(dir), o.nginx.Subdir))
+// readLayout first opens port 443, if the configuration leaves that to lbsync. Obstacle says why it cannot.
+func (o *Outlet) readLayout(ctx context.Context, dir ownDir, isOff bool) (l *layout, obstacle string, err error) {
+	l = newLayout(o.read(dir), dir)
+	hasChanged, obstacle, err := l.openPort(ctx, isOff)
+	if hasChanged {
+		l = newLayout(o.read(dir), dir)
+	}
+	return l, obstacle, err
 }
 
-// read leaves lbsync's files empty.
+// read leaves lbsync's files empty, except for the listen lines.
 func (o *Outlet) read(dir ownDir) *nginxconf.Config {
 	own := withoutLinks(string(dir))
-	isOperators := func(path string) bool { return path != o.nginx.Upstreams && filepath.Dir(withoutLinks(path)) != own }
-	return nginxconf.ReadSome(o.nginx.Main, isOperators)
+	isWanted := func(path string) bool {
+		return path != o.nginx.Upstreams && (filepath.Dir(withoutLinks(path)) != own || filepath.Base(path) == listenFile)
+	}
+	return nginxconf.ReadSome(o.nginx.Main, isWanted)
 }
 
 // copyNames has the file name of each name's copy. Equal certificates share one.

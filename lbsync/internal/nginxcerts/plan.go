@@ -120,6 +120,11 @@ func redirectFact(name https.Name) string { return "redirects " + string(name) }
 // facts returns everything that visitors can notice and that needs a reload.
 func (p *plan) facts() facts {
 	all := facts{}
+	for _, port := range p.secure {
+		if listen := port.With("default_server"); listen != nil && p.isOwnListen(listen) {
+			all[listen.Line()] = true
+		}
+	}
 	for _, name := range p.direct {
 		all[p.certificateFact(name)] = true
 	}

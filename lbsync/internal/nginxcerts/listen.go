@@ -1,0 +1,135 @@
+package nginxcerts
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxroutes"
+)
+
+// The server block of "registry join" includes lbsync's files from the start. One of them opens port 443 once the cluster has HTTPS.
+
+const (
+	listenHeader = "# lbsync writes this file. It opens port 443 when the cluster has HTTPS.\n"
+	usualMain    = "/etc/nginx/nginx.conf"
+)
+
+// dirOf returns the directory for the nginx with a main file. The machine may have another one.
+func dirOf(dir certs.Dir, main string) ownDir {
+	name := "nginx"
+	if main != usualMain {
+		name = fmt.Sprintf("nginx-%08x", crc32.ChecksumIEEE([]byte(main)))
+	}
+	return ownDir(filepath.Join(string(dir), name))
+}
+
+// An Include is one of lbsync's files, with its text for a cluster without HTTPS.
+type Include struct{ Path, Text string }
+
+// FirstIncludes returns the files that a new configuration includes in its http block, and at the top of its server block.
+func FirstIncludes(dir certs.Dir, main string) (inHTTP Include, inServer []Include) {
+	own := dirOf(dir, main)
+	const header = "# lbsync writes this file when the cluster has HTTPS.\n"
+	return Include{own.file(httpFile), header}, []Include{{own.file(listenFile), listenHeader}, {own.file(serverFile), header}}
+}
+
+// openPort writes the listen lines of the server block that includes listenFile. It reports whether they have changed. Obstacle says why
+// the port stays closed.
+func (l *layout) openPort(ctx context.Context, isOff bool) (hasChanged bool, obstacle string, err error) {
+	block := l.listeningBlock()
+	if block == nil {
+		return false, "", nil
+	}
+	present, _ := os.ReadFile(l.dir.file(listenFile)) // A missing file is written.
+	text := listenHeader
+	for _, plain := range block.Find("listen") {
+		host, isWanted := l.hostForHTTPS(plain)
+		line := l.secureListenLine(block, host, plain)
+		if isOff || !isWanted || strings.Contains(text, "listen "+host+":443 ") {
+			continue
+		}
+		if err := l.tryPort(ctx, host); err != nil {
+			obstacle = "port 443 is not available: " + err.Error()
+			continue
+		}
+		text += line
+	}
+	return text != string(present), obstacle, writeIfChanged(l.dir.file(listenFile), text)
+}
+
+// listeningBlock returns the server block that includes listenFile, or nil.
+func (l *layout) listeningBlock() *nginxconf.Directive {
+	for block := range l.servers {
+		if slices.ContainsFunc(block.Block, func(d *nginxconf.Directive) bool { return l.includes(d, listenFile) }) {
+			return block
+		}
+	}
+	return nil
+}
+
+// hostForHTTPS returns the IP address of a listen directive. It is not wanted if the operator has a default server for its port 443, or has
+// given this block that port.
+func (l *layout) hostForHTTPS(plain *nginxconf.Directive) (host string, isWanted bool) {
+	if len(plain.Words) < 2 || l.isOwnListen(plain) {
+		return "", false
+	}
+	host, port := splitAddress(plain.Words[1])
+	isRival := func(d *nginxconf.Directive) bool {
+		return !l.isOwnListen(d) && listensAt443(d, host) && (d.File == plain.File || slices.Contains(d.Words, "default_server"))
+	}
+	isWanted = port != 0 && !slices.ContainsFunc(l.http.All(), isRival)
+	if host == "" {
+		host = "*"
+	}
+	return host, isWanted
+}
+
+func (l *layout) isOwnListen(d *nginxconf.Directive) bool {
+	return withoutLinks(d.File.Path) == withoutLinks(l.dir.file(listenFile))
+}
+
+func listensAt443(d *nginxconf.Directive, host string) bool {
+	if d.Name() != "listen" || len(d.Words) < 2 || slices.Contains(d.Words, "quic") {
+		return false
+	}
+	ownHost, port := splitAddress(d.Words[1])
+	return port == 443 && ownHost == strings.TrimPrefix(host, "*")
+}
+
+// secureListenLine has the parameter http2 unless the directive of newer versions decides.
+func (l *layout) secureListenLine(block *nginxconf.Directive, host string, plain *nginxconf.Directive) string {
+	words := []string{"listen", host + ":443", "ssl", "default_server"}
+	if directives, _ := nginxroutes.InForce("http2", []*nginxconf.Directive{block, l.http}); directives == nil {
+		words = append(words, "http2")
+	}
+	for _, option := range []string{"proxy_protocol", "ipv6only=off"} {
+		if slices.Contains(plain.Words, option) {
+			words = append(words, option)
+		}
+	}
+	return strings.Join(words, " ") + ";\n"
+}
+
+// tryPort listens on port 443 for a moment, unless nginx has it. If another program has it, "nginx -t" passes, and every reload fails.
+func (l *layout) tryPort(ctx context.Context, host string) error {
+	if slices.ContainsFunc(l.http.All(), func(d *nginxconf.Directive) bool { return listensAt443(d, host) }) {
+		return nil
+	}
+	network := "tcp4"
+	if strings.HasPrefix(host, "[") {
+		network = "tcp6"
+	}
+	listener, err := new(net.ListenConfig).Listen(ctx, network, strings.TrimPrefix(host, "*")+":443")
+	if err != nil {
+		return err
+	}
+	return listener.Close()
+}

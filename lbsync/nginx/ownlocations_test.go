@@ -1,0 +1,69 @@
+package nginx
+
+import (
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"rollcall/internal/model/pool"
+	"rollcall/lbsync/config"
+)
+
+// After a failed reload, lbsync puts the previous upstreams back without the driver. Their locations must still exist.
+func TestLocationsFitPreviousUpstreams(t *testing.T) {
+	dir := t.TempDir()
+	conf := Settings{
+		Config: filepath.Join(dir, "pools.conf"), Locations: filepath.Join(dir, "locations.conf"), Services: []string{"web"}, Routes: true,
+		Check: config.Command{"true", "{file}"},
+	}
+	var names []string
+	for _, timeout := range []time.Duration{5 * time.Minute, 90 * time.Second} {
+		service := config.Service{Balancing: config.Balancing{ResponseTimeout: config.Duration(timeout)}}
+		target, err := NewTarget(conf, Options{Services: map[string]config.Service{"web": service}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := target.Driver.Render([]pool.Pool{newPoolOf(t, "web", "10.0.0.4")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, regexp.MustCompile(`@\w+`).FindAllString(string(text), -1)...)
+		if err := os.WriteFile(conf.Config, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := target.Driver.CheckInstalled(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	locations, _ := os.ReadFile(conf.Locations)
+	for _, name := range append(names, "@rollcall_proxy_5m_connect") {
+		if !strings.Contains(string(locations), "location "+name+" {") {
+			t.Errorf("%s is missing in:\n%s", name, locations)
+		}
+	}
+}
+
+func TestLocationsKeepForeignFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "locations.conf")
+	const own = "location / { return 204; }\n"
+	if err := os.WriteFile(path, []byte(own), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := newDriver(t, Settings{Locations: path, Routes: true}).CheckInstalled(t.Context())
+	if now, _ := os.ReadFile(path); err == nil || !strings.Contains(err.Error(), "did not write") || string(now) != own {
+		t.Errorf("got %v, and the file has:\n%s", err, now)
+	}
+}
+
+// The values are those of HAProxy 2.6 with "dynamic-cookie-key web".
+func TestCookieValueMatchesHAProxy(t *testing.T) {
+	for addr, want := range map[string]string{"10.0.0.4:8080": "0f18c841caad715b", "[2001:db8::1]:80": "3a645f384d6e543b"} {
+		if got := cookieValue("web", netip.MustParseAddrPort(addr)); got != want {
+			t.Errorf("%s has %s, want %s", addr, got, want)
+		}
+	}
+}
