@@ -46,7 +46,7 @@ TROUBLE_BY_HAND ?= 2m
 # How many hosts end at each balancer of `make fleet`.
 FLEET ?= 500
 
-# The suites of `make test-balancers`; empty means all.
+# The suites of `make test-balancers`; empty means all. `make try-apps` takes its nginx from them, or from the oldest and sid.
 SUITES ?=
 
 # The test of `make try-kubernetes`: Upgrade, Secure or Joined; empty means all.
@@ -313,9 +313,10 @@ record-release: ## Record the interfaces and the Go API of a new release, which 
 		$(GO) run -C .ci/api . "$$tree" >"$$tree/api.txt" && mv "$$tree/api.txt" .ci/api/released/$(RELEASED).txt
 	@echo "==> remove the names of this release from .ci/api/added.txt; make check lists them"
 
-try-apps: ## Compare with a static HAProxy in front of Django, Rails, Express, PHP and Tomcat, and try gRPC and Socket.IO; needs root.
+try-apps: ## Compare with a static HAProxy in front of Django, Rails, Express, PHP and Tomcat, and try gRPC and Socket.IO, also behind nginx; needs root.
 	@.ci/install-tools $(APP_TOOLS)
 	@$(GO) test -run '^TestApp(s|Settings)$$' -count=1 -v -timeout=30m ./internal/test/e2e -apps.all
+	@E2E='-run ^TestApp(s|Settings)$$ -apps.all -apps.nginx' .ci/test-balancers $(or $(SUITES),bookworm sid)
 
 try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@.ci/install-tools qemu-arm qemu-aarch64

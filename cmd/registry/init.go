@@ -29,7 +29,8 @@ changed: a copy beside it has the changes, and one step installs it or rolls it 
 
 A new HAProxy without frontends or backends gets a frontend on --bind, in frontend.cfg, that
 sends requests to the hosts in /services/SERVICE. A line appended to /etc/default/haproxy
-loads the new files. With HAProxy 2.6 or later, that frontend follows routes.
+loads the new files. With HAProxy 2.6 or later, that frontend follows routes. An nginx with
+only its welcome page gets such a frontend in conf.d/frontend.conf, and that page is disabled.
 
 --routes adds the rules for "registry route set" to your own frontends or server blocks. If
 lbsync.yaml exists, it writes nothing, and prints the lines to add to each file.
@@ -68,8 +69,8 @@ terminal, nothing is written unless you pass --yes.`,
 	flags.BoolVar(&o.Yes, "yes", false, "write the files without asking for confirmation")
 	flags.BoolVar(&o.Routes, "routes", false, "add the rules and keys for routes")
 	flags.StringVar(&o.Name, "name", "", "name of this load balancer in its reports (default the hostname)")
-	flags.StringVar(&o.Service, "service", "web", "for a new HAProxy: the service that receives the frontend's requests")
-	flags.StringVar(&o.Bind, "bind", ":80", "for a new HAProxy: [IP]:PORT of the frontend")
+	flags.StringVar(&o.Service, "service", "web", "for a new load balancer: the service that receives the frontend's requests")
+	flags.StringVar(&o.Bind, "bind", ":80", "for a new load balancer: [IP]:PORT of the frontend")
 	registerCredentials(flags, &o.TLS, &o.TokenFile)
 	return cmd
 }

@@ -32,8 +32,9 @@ func newJoinCommand(app *cli) *cobra.Command {
 		Use:   "join ADDRESS[,ADDRESS] --token TOKEN",
 		Short: "Join a cluster as a node, host or load balancer",
 		Long: `Create a private key, get a certificate from a node at ADDRESS, write the settings and start
-the service. The token decides the role. A host joins once for each service. An HAProxy
-without frontends gets one; for other load balancers, run "registry lbsync init" afterwards.
+the service. The token decides the role. A host joins once for each service. A freshly
+installed HAProxy or nginx gets a frontend. For one with your own configuration, run
+"registry lbsync init" afterwards.
 
 A host's join succeeds when its entry is up. If the service starts later, the agent still
 registers it. The command is safe to repeat, also with a corrected --port, --route, --check,

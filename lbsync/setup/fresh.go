@@ -23,7 +23,8 @@ import (
 	"rollcall/registry/client"
 )
 
-// Fresh describes the setup of an HAProxy that has no frontend, listen or backend section yet. Empty paths are those of Debian.
+// Fresh describes the setup of an HAProxy that has no frontend, listen or backend section yet, or of an nginx without sites.
+// Empty paths are those of Debian.
 type Fresh struct {
 	// File is haproxy.cfg. It is never changed: frontend.cfg, pools.cfg and routes.map are created beside it.
 	File string
@@ -46,15 +47,32 @@ type Fresh struct {
 	TLS client.TLSFiles
 }
 
-// ErrNotFresh reports that HAProxy is not installed, or is configured already.
-var ErrNotFresh = errors.New("no fresh HAProxy")
+var (
+	// ErrNotFresh reports that the load balancer is not installed, or is configured already.
+	ErrNotFresh = errors.New("no fresh HAProxy")
+	// ErrNotInstalled accompanies [ErrNotFresh] if the program or its main file is missing.
+	ErrNotInstalled = errors.New("is not installed")
+)
 
-// A FreshPlan is what remains to be done for a [Fresh] HAProxy.
+// A notFreshError is [ErrNotFresh] for either load balancer.
+type notFreshError struct{ error }
+
+func (e notFreshError) Unwrap() []error { return []error{ErrNotFresh, e.error} }
+
+func notFresh(kind, format string, args ...any) error {
+	return notFreshError{fmt.Errorf("no fresh %s: %w", kind, fmt.Errorf(format, args...))}
+}
+
+// A FreshPlan is what remains to be done for a [Fresh] load balancer.
 type FreshPlan struct {
 	// Files are for the caller to write, in this order. Their directories may be missing. Only the service file can have content
 	// already, which is kept.
 	Files []File
-	// Command starts this HAProxy without systemd. It runs in the background if haproxy.cfg has "daemon", as on Debian.
+	// Remove are the symbolic links that enable nginx's welcome page. The caller removes them first.
+	Remove []string
+	// Master is the pid of an nginx that is running already, or 0.
+	Master int
+	// Command starts it without systemd. HAProxy runs in the background if haproxy.cfg has "daemon", as on Debian. nginx does not.
 	Command []string
 	// HasRoutes is true if the frontend follows routes. That needs HAProxy 2.6.
 	HasRoutes bool
@@ -106,13 +124,16 @@ type freshSite struct {
 
 // readFresh fills in the defaults and reads all files. It returns [ErrNotFresh] if there is something else to preserve.
 func readFresh(f Fresh, tokenFile string) (*freshSite, error) {
-	f.File, f.Config = cmp.Or(f.File, haproxyFile), cmp.Or(f.Config, usualConfig)
-	f.Service, f.Bind = cmp.Or(f.Service, "web"), cmp.Or(f.Bind, ":80")
-	s := &freshSite{Fresh: f, tokenFile: tokenFile}
-	if err := makeAbsolute(&s.File, &s.Config, &s.StateDir, &s.TLS.CACert, &s.TLS.Cert, &s.TLS.Key); err != nil {
+	f.File = cmp.Or(f.File, haproxyFile)
+	if err := f.complete(); err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{s.findHAProxy, s.readEarlierRun, s.readConfigs, s.checkFresh} {
+	program, err := findProgram("HAProxy", f.File)
+	if err != nil {
+		return nil, err
+	}
+	s := &freshSite{Fresh: f, tokenFile: tokenFile, program: program}
+	for _, step := range []func() error{s.readEarlierRun, s.readConfigs, s.checkFresh} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -120,19 +141,39 @@ func readFresh(f Fresh, tokenFile string) (*freshSite, error) {
 	return s, nil
 }
 
-func (s *freshSite) findHAProxy() error {
-	for _, program := range []string{"haproxy", "/usr/sbin/haproxy"} { // The PATH of a user may lack sbin.
-		if _, err := exec.LookPath(program); err == nil && s.program == "" {
-			s.program = program
+// complete fills in the defaults that all load balancers share.
+func (f *Fresh) complete() error {
+	f.Config = cmp.Or(f.Config, usualConfig)
+	f.Service = cmp.Or(f.Service, "web")
+	f.Bind = cmp.Or(f.Bind, ":80")
+	return makeAbsolute(&f.File, &f.Config, &f.StateDir, &f.TLS.CACert, &f.TLS.Cert, &f.TLS.Key)
+}
+
+// checkOptions returns the address to listen on.
+func (f *Fresh) checkOptions() (bind string, err error) {
+	bind, err = haproxy.ParseBind(f.Bind)
+	if err != nil {
+		return "", fmt.Errorf("invalid bind address %q: use [IP]:PORT, such as :80 or 10.0.0.1:80", f.Bind)
+	}
+	if !pool.IsServiceName(f.Service) {
+		return "", fmt.Errorf("invalid service name %q: use up to 63 of a-z, 0-9, _ and -, starting with a letter", f.Service)
+	}
+	return bind, nil
+}
+
+// findProgram returns the name or the path of "HAProxy" or "nginx", if that is installed with its main file.
+func findProgram(kind, file string) (string, error) {
+	name := strings.ToLower(kind)
+	for _, program := range []string{name, "/usr/sbin/" + name} { // The PATH of a user may lack sbin.
+		if _, err := exec.LookPath(program); err != nil {
+			continue
 		}
+		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+			return "", notFresh(kind, "%s %w: %s does not exist", kind, ErrNotInstalled, file)
+		}
+		return program, nil
 	}
-	if s.program == "" {
-		return fmt.Errorf("%w: HAProxy is not installed", ErrNotFresh)
-	}
-	if _, err := os.Stat(s.File); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: HAProxy is not installed: %s does not exist", ErrNotFresh, s.File)
-	}
-	return nil
+	return "", notFresh(kind, "%s %w", kind, ErrNotInstalled)
 }
 
 func (s *freshSite) readEarlierRun() error {
@@ -178,12 +219,9 @@ func (s *freshSite) checkFresh() error {
 }
 
 func (s *freshSite) plan(ctx context.Context) (*FreshPlan, error) {
-	bind, err := haproxy.ParseBind(s.Bind)
+	bind, err := s.checkOptions()
 	if err != nil {
-		return nil, fmt.Errorf("invalid bind address %q: use [IP]:PORT, such as :80 or 10.0.0.1:80", s.Bind)
-	}
-	if !pool.IsServiceName(s.Service) {
-		return nil, fmt.Errorf("invalid service name %q: use up to 63 of a-z, 0-9, _ and -, starting with a letter", s.Service)
+		return nil, err
 	}
 	s.routesMap, s.ipv6Bind = s.findRoutesMap(ctx), findIPv6Bind(ctx, bind)
 	service := s.service.loading(s.frontend.path, s.pools.path)

@@ -31,16 +31,9 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 			}
 		}
 	}
-	if s.pools.text == "" || s.config.text == "" {
-		if texts[s.pools], err = s.renderPools(texts[s.config]); err != nil {
-			return nil, err
-		}
-	}
-	// Without lbsync.yaml, only its first line shows that the file is lbsync's.
-	if header, _, _ := strings.Cut(texts[s.pools], "\n"); !strings.HasPrefix(s.pools.text, header) {
-		if err := mustBeNew(s.pools.path, ""); err != nil {
-			return nil, err
-		}
+	texts[s.pools], err = firstPools(s.pools, s.config, texts[s.config])
+	if err != nil {
+		return nil, err
 	}
 	add := func(f *ownFile) {
 		if f.text == "" {
@@ -83,16 +76,30 @@ func (s *freshSite) hasTunnelTimeout() bool {
 	return defaults != nil && about(defaults.Effective(), "timeout tunnel") != nil
 }
 
+// firstPools returns the text for lbsync's file, unless that and lbsync.yaml exist. It fails if the file is somebody else's.
+func firstPools(pools, config *ownFile, configText string) (string, error) {
+	if pools.text != "" && config.text != "" {
+		return "", nil
+	}
+	text, err := renderPools(pools.path, config.path, configText)
+	// Without lbsync.yaml, only its first line shows that the file is lbsync's.
+	header, _, _ := strings.Cut(text, "\n")
+	if err == nil && !strings.HasPrefix(pools.text, header) {
+		err = mustBeNew(pools.path, "")
+	}
+	return text, err
+}
+
 // renderPools returns the file that lbsync would write with this lbsync.yaml while no host is registered.
-func (s *freshSite) renderPools(configText string) (string, error) {
-	cfg, err := balancers.Parse(s.Config, []byte(configText))
+func renderPools(path, configPath, configText string) (string, error) {
+	cfg, err := balancers.Parse(configPath, []byte(configText))
 	if err != nil {
 		return "", fmt.Errorf("invalid settings for lbsync: %w", err)
 	}
 	cfg.Expand(func(string) []string { return nil })
 	for _, conf := range cfg.Targets {
 		file, template := conf.Paths()
-		if file != s.pools.path {
+		if file != path {
 			continue
 		}
 		target, err := conf.(lbsync.Opener).Open(template, cfg.Services)
@@ -106,5 +113,5 @@ func (s *freshSite) renderPools(configText string) (string, error) {
 		text, err := target.Driver.Render(pools)
 		return string(text), err
 	}
-	return "", fmt.Errorf("%w: %s does not manage %s", ErrNotFresh, s.Config, s.pools.path)
+	return "", fmt.Errorf("%w: %s does not manage %s", ErrNotFresh, configPath, path)
 }

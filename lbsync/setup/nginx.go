@@ -145,7 +145,7 @@ func (n *nginxSite) protectReloads(ctx context.Context, p *proposal) error {
 	if len(http) == 0 || len(http[0].Find("server")) == 0 || len(http[0].Find(minTimeout)) > 0 {
 		return nil
 	}
-	known, err := nginxKnows(ctx, minTimeout+" 5s;")
+	known, err := nginxKnows(ctx, "nginx", minTimeout+" 5s;")
 	if err != nil {
 		return err
 	}
@@ -161,14 +161,14 @@ func (n *nginxSite) protectReloads(ctx context.Context, p *proposal) error {
 }
 
 // nginxKnows reports whether nginx has a directive of the http block. The check ends at an unknown directive, before nginx opens any file.
-func nginxKnows(ctx context.Context, directive string) (known bool, err error) {
+func nginxKnows(ctx context.Context, program, directive string) (known bool, err error) {
 	const end = "end_of_check"
 	err = inCheckDir(func(dir string) error {
 		path := filepath.Join(dir, "nginx.conf")
 		if err := os.WriteFile(path, []byte("http { "+directive+" "+end+"; }\n"), 0o600); err != nil {
 			return err
 		}
-		if r, isRefusal := errors.AsType[refusal](run(ctx, config.Command{"nginx", "-t", "-c", path})); isRefusal {
+		if r, isRefusal := errors.AsType[refusal](run(ctx, config.Command{program, "-t", "-c", path})); isRefusal {
 			known = strings.Contains(r.fault, end)
 			return nil
 		}

@@ -123,6 +123,10 @@ func (n *nginxSite) inOneText(whole *nginxconf.Directive) string {
 // checkChanged has nginx check the configuration as it is after the operator's change, with copies of lbsync's files in dir. It writes the
 // changed files as one. nginx looks for other files beside that, so there are links to them.
 func (n *nginxSite) checkChanged(ctx context.Context, dir string) error {
+	return n.checkChangedBy(ctx, "nginx", dir)
+}
+
+func (n *nginxSite) checkChangedBy(ctx context.Context, program, dir string) error {
 	text := n.inOneText(n.Main)
 	for _, pools := range n.pools {
 		text = strings.ReplaceAll(text, includeLine(pools.Path), includeLine(pools.in(dir)))
@@ -141,5 +145,5 @@ func (n *nginxSite) checkChanged(ctx context.Context, dir string) error {
 	if err := os.WriteFile(main, []byte(text), 0o600); err != nil {
 		return err
 	}
-	return run(ctx, config.Command{"nginx", "-t", "-c", main})
+	return run(ctx, config.Command{program, "-t", "-c", main})
 }

@@ -3,7 +3,7 @@
 // Each backend gets a second one, which lbsync writes. Beside each file of the operator's that has to change lies a copy with the change,
 // for the operator to put in place. The operator's own files are read, and never written.
 //
-// An HAProxy without frontends and backends gets a frontend in a new file instead, and a line in the file of its service: see [Fresh].
+// An HAProxy without frontends and backends gets a frontend in a new file instead, and so does an nginx without sites: see [Fresh].
 package setup
 
 import (
@@ -45,11 +45,11 @@ type Options struct {
 	Name      string
 	TLS       client.TLSFiles
 	TokenFile string
-	// Service and Bind are used only for an HAProxy without frontends and backends, as in [Fresh].
+	// Service and Bind are used only for a load balancer without a configuration of its own, as in [Fresh].
 	Service, Bind string
 	// Joined is set for a load balancer that has joined a cluster. Hosts that join can register only below /services.
 	Joined bool
-	// Routes adds routes to the proposal. If Config exists, Run only shows the lines to add. A fresh HAProxy has routes without it.
+	// Routes adds routes to the proposal. If Config exists, Run only shows the lines to add. A fresh one has routes without it.
 	Routes bool
 }
 
@@ -118,14 +118,15 @@ func propose(ctx context.Context, o Options) (offer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !isNginx {
-		if p, err := proposeFresh(ctx, o); !errors.Is(err, ErrNotFresh) {
-			return p, err
-		}
-	}
+	proposeNew := proposeFresh
 	proposeMove := proposeHAProxy
 	if isNginx {
+		proposeNew = proposeFreshNginx
 		proposeMove = proposeNginx
+	}
+	fresh, err := proposeNew(ctx, o)
+	if !errors.Is(err, ErrNotFresh) {
+		return fresh, err
 	}
 	p, err := attempt(func(left map[string]string) (*proposal, error) { return proposeMove(ctx, o, left) }).withoutRefused()
 	if err == nil {

@@ -22,12 +22,28 @@ import (
 	"rollcall/registry/client"
 )
 
-// balancerRole joins a load balancer. Only a fresh HAProxy is configured: any other has visitors, and its operator decides what changes.
+// balancerRole joins a load balancer. Only a fresh HAProxy or nginx is configured: any other has visitors, and its operator decides what
+// changes.
 type balancerRole struct {
 	*joiner
+	isNginx  bool
 	plan     *setup.FreshPlan
 	notFresh error  // why there is no plan
 	service  string // that of the frontend, if this run writes it
+}
+
+func newBalancerRole(j *joiner) *balancerRole {
+	b := &balancerRole{joiner: j}
+	b.isNginx = exists(b.nginxFrontend()) && !exists(b.frontend())
+	return b
+}
+
+// proxy returns the name of the load balancer's program.
+func (b *balancerRole) proxy() string {
+	if b.isNginx {
+		return "nginx"
+	}
+	return "HAProxy"
 }
 
 func (b *balancerRole) check(context.Context) error {
@@ -38,9 +54,21 @@ func (b *balancerRole) check(context.Context) error {
 	return err
 }
 
-func (b *balancerRole) frontend() string { return b.path("etc/haproxy/frontend.cfg") }
+func (b *balancerRole) frontend() string {
+	if b.isNginx {
+		return b.nginxFrontend()
+	}
+	return b.path("etc/haproxy/frontend.cfg")
+}
 
 func (b *balancerRole) isRedHat() bool { return exists(b.path("etc/redhat-release")) }
+
+func (b *balancerRole) installer() string {
+	if b.isRedHat() {
+		return "dnf"
+	}
+	return "apt-get"
+}
 
 // isLoaded reports whether a running HAProxy has loaded the frontend. Then it may have visitors, and needs no restart.
 func (b *balancerRole) isLoaded() bool {
@@ -59,13 +87,14 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 		return nil
 	}
 	fresh := setup.Fresh{
-		File: b.path("etc/haproxy/haproxy.cfg"), ServiceFile: b.path("etc/default/haproxy"), Config: b.etc("lbsync.yaml"),
+		Config:   b.etc("lbsync.yaml"),
 		StateDir: b.path("var/lib/rollcall/lbsync"), Name: b.Name, Service: b.opts.Service, Bind: b.opts.Bind, Endpoints: b.preferred(view), TLS: b.tls(),
 	}
 	if len(view.Services) > 0 {
 		fresh.Service = cmp.Or(fresh.Service, view.Services[0])
 	}
-	if b.plan, err = fresh.Plan(ctx); errors.Is(err, setup.ErrNotFresh) {
+	b.plan, err = b.planProxy(ctx, fresh)
+	if errors.Is(err, setup.ErrNotFresh) {
 		b.notFresh = err
 		return nil
 	}
@@ -76,10 +105,17 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 		return fmt.Errorf("--service is required: name the one for requests without a route (%.200s)", strings.Join(view.Candidates, ", "))
 	}
 	b.service = cmp.Or(fresh.Service, "web")
-	if err = b.checkBind(ctx, cmp.Or(b.opts.Bind, ":80")); err != nil && b.opts.Bind == "" { // Its load balancer may be nginx.
-		b.plan, b.notFresh, err = nil, errors.New("port 80 is in use; for a new HAProxy frontend on another port, repeat with --bind"), nil
+	bind := cmp.Or(b.opts.Bind, ":80")
+	if b.plan.Master != 0 && strings.HasSuffix(bind, ":80") { // nginx has that port for its welcome page.
+		return nil
 	}
-	return err
+	err = b.checkBind(ctx, bind)
+	if err == nil || b.opts.Bind != "" {
+		return err
+	}
+	b.plan = nil // Another program may be its load balancer.
+	b.notFresh = fmt.Errorf("port 80 is in use; for a new %s frontend on another port, repeat with --bind", b.proxy())
+	return nil
 }
 
 // checkBind returns an error if another program has the frontend's port, as a web server on this machine may, or if the address is wrong.
@@ -102,6 +138,9 @@ func (b *balancerRole) files(*enroll.Answer) []file {
 		return nil
 	}
 	var files []file
+	for _, link := range b.plan.Remove {
+		files = append(files, file{path: link, isUnlinked: true})
+	}
 	for _, f := range b.plan.Files {
 		files = append(files, file{path: f.Path, content: string(f.Content), mode: f.Mode, replaces: true})
 	}
@@ -113,17 +152,23 @@ func (b *balancerRole) start(ctx context.Context) error {
 		b.sayHowToConnect()
 		return nil
 	}
+	for _, link := range b.plan.Remove {
+		b.say("Disabled nginx's welcome page by removing the link %s.", link)
+	}
+	startProxy := b.startHAProxy
+	selinux := "haproxy_connect_any"
+	if b.isNginx {
+		startProxy = b.startNginx
+		selinux = "httpd_can_network_connect"
+	}
 	if b.isRedHat() {
-		b.say("With SELinux, let HAProxy reach the hosts: setsebool -P haproxy_connect_any on\nWith firewalld, open the frontend's port.")
+		b.say("With SELinux, let %s reach the hosts: setsebool -P %s on\nWith firewalld, open the frontend's port.", b.proxy(), selinux)
 	}
-	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // With -db it keeps its pid.
-	if !b.isLoaded() {                                                                          // A reload would not load more files.
-		haproxy.onChange = restart
-	}
-	lbsync := ownService("rollcall-lbsync", reload, "lbsync", "--config="+b.etc("lbsync.yaml"))
-	if err := b.machine.start(ctx, haproxy); err != nil {
+	checkProxy, err := startProxy(ctx)
+	if err != nil {
 		return err
 	}
+	lbsync := ownService("rollcall-lbsync", reload, "lbsync", "--config="+b.etc("lbsync.yaml"))
 	if err := b.machine.start(ctx, lbsync); err != nil || b.NoStart {
 		return err
 	}
@@ -132,16 +177,16 @@ func (b *balancerRole) start(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	outcome := "HAProxy is running, and lbsync keeps its backends up to date."
+	outcome := b.proxy() + " is running, and lbsync keeps its backends up to date."
 	if !hasHosts(ctx, c) { // lbsync reports from the first host on.
-		outcome = "HAProxy answers 503 until the first host has joined."
+		outcome = b.proxy() + " answers 503 until the first host has joined."
 	} else if err := await(ctx, startTimeout, func() error { return cmp.Or(b.checkRunning(ctx, lbsync), b.checkReports(ctx, c)) }); err != nil {
 		return b.failed(ctx, lbsync, err)
 	} else if err := b.awaitRoutes(ctx, c); err != nil {
 		return err
 	}
-	if err := b.checkRunning(ctx, haproxy); err != nil {
-		return b.failed(ctx, haproxy, err)
+	if err := checkProxy(); err != nil {
+		return err
 	}
 	b.say("%s The frontend is yours to edit: %s", outcome, b.frontend())
 	if b.service != "" {
@@ -153,9 +198,31 @@ func (b *balancerRole) start(ctx context.Context) error {
 	return b.awaitHTTPS(ctx, c)
 }
 
+// startHAProxy returns a function that fails if HAProxy has exited.
+func (b *balancerRole) startHAProxy(ctx context.Context) (check func() error, err error) {
+	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // With -db it keeps its pid.
+	if !b.isLoaded() {                                                                          // A reload would not load more files.
+		haproxy.onChange = restart
+	}
+	return b.watcher(ctx, haproxy), b.machine.start(ctx, haproxy)
+}
+
+func (b *balancerRole) watcher(ctx context.Context, s service) func() error {
+	return func() error {
+		if err := b.checkRunning(ctx, s); err != nil {
+			return b.failed(ctx, s, err)
+		}
+		return nil
+	}
+}
+
 func (b *balancerRole) sayHowToConnect() {
 	settings, err := smallfile.Read(b.etc("lbsync.yaml"))
 	switch tls := b.tls(); {
+	case len(settings) == 0 && errors.Is(b.notFresh, setup.ErrNotInstalled):
+		b.say("This machine has neither HAProxy nor nginx. Install one, as with \"%s install haproxy\", and repeat this command.", b.installer())
+		b.say("If its configuration is in another place, run: registry lbsync init%s FILE", b.credentialFlags())
+		b.say("For Traefik or Envoy, see docs/feeds.md.")
 	case err != nil || len(settings) == 0:
 		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
 		if b.hasSample() {
@@ -186,7 +253,7 @@ func hasHosts(ctx context.Context, c *client.Client) bool {
 	return slices.ContainsFunc(all.Node.Nodes, func(service *client.Node) bool { return len(service.Nodes) > 0 })
 }
 
-// awaitRoutes waits until lbsync reports that HAProxy has got its hosts and routes. It fails only if ctx ends: the machine has joined.
+// awaitRoutes waits until lbsync reports that the load balancer has got its hosts and routes. It fails only if ctx ends: the machine has joined.
 func (b *balancerRole) awaitRoutes(ctx context.Context, c *client.Client) error {
 	if !b.plan.HasRoutes {
 		return nil

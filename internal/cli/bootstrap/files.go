@@ -30,6 +30,8 @@ type file struct {
 	replaces bool
 	// keepsAccess gives it the owner and mode of the present file, which the operator may have restricted.
 	keepsAccess bool
+	// isUnlinked makes it a symbolic link to remove.
+	isUnlinked bool
 }
 
 // The modes of files. Those with secretMode belong to the group of the node's user.
@@ -159,6 +161,9 @@ func (c *change) remember(path string) error {
 
 // write writes a file, unless it exists and is not to be replaced.
 func (c *change) write(f file) error {
+	if f.isUnlinked {
+		return c.unlink(f.path)
+	}
 	if exists(f.path) && !f.replaces {
 		return nil
 	}
@@ -175,6 +180,15 @@ func (c *change) write(f file) error {
 		_, err := io.WriteString(w, f.content)
 		return err
 	})
+}
+
+func (c *change) unlink(path string) error {
+	target, err := os.Readlink(path)
+	if err != nil {
+		return err
+	}
+	c.undo = append(c.undo, func() error { return os.Symlink(target, path) })
+	return os.Remove(path)
 }
 
 func (c *change) setAccess(f *os.File, wanted file) error {

@@ -21,7 +21,7 @@ type JoinOptions struct {
 	// Nodes are addresses of nodes: HOST, HOST:PORT or a URL. At least one.
 	Nodes []string
 	Token enroll.Secret
-	// Service is the one that a host registers in, or that a fresh HAProxy sends requests to. Default: that of the token.
+	// Service is the one that a host registers in, or that a fresh load balancer sends requests to. Default: that of the token.
 	Service string
 	// Port and Check are for a host. Check is a path, or what "registry register --check" takes. Default: a TCP connection to the port.
 	Port  uint16
@@ -32,7 +32,7 @@ type JoinOptions struct {
 	CheckHeaders []string
 	// RouteNames are the routes that a host creates if they are missing.
 	RouteNames []string
-	// Bind is where a fresh HAProxy listens. Default: port 80.
+	// Bind is where a fresh load balancer listens. Default: port 80.
 	Bind string
 	// Docker makes a host register its labelled containers, for Service or for all services of the token.
 	Docker bool
@@ -158,7 +158,7 @@ func newJoiner(o JoinOptions) (*joiner, role, error) {
 		}
 		return j, &hostRole{agentRole: agentRole{joiner: j}}, nil
 	default:
-		return j, &balancerRole{joiner: j}, nil
+		return j, newBalancerRole(j), nil
 	}
 }
 

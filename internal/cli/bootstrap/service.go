@@ -223,6 +223,12 @@ func (m *machine) pidOf(s service) int {
 	return pid
 }
 
+// isRunning reports whether a process exists and is no zombie.
+func isRunning(pid int) bool {
+	cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // It is empty for both.
+	return len(cmdline) > 0
+}
+
 // runsWithoutFlag reports whether a service still runs a program that lacks a flag, as an agent does between an upgrade and its restart.
 // It searches the program and does not run it, because the service has fewer privileges than this process.
 func (m *machine) runsWithoutFlag(ctx context.Context, s service, flag string) bool {

@@ -37,8 +37,9 @@ func TestAppSettings(t *testing.T) {
 	}
 	runsIdle(t)
 	s := startSite(t, twoServices)
-	first := s.addBalancer(t, testsite.BalancerOptions{Name: "lb1"})
-	second := s.addBalancer(t, testsite.BalancerOptions{Name: "lb2"})
+	first := s.joinStreamBalancer(t, "lb1")
+	second := s.joinStreamBalancer(t, "lb2")
+	must(t, first.Start(t.Context()), second.Start(t.Context()))
 	s.addStreamHosts(t, "blue", "")
 	for _, service := range streamServices {
 		s.mustRun(t, "route", "set", service+".test", service, "--wait=1m")
@@ -49,11 +50,14 @@ func TestAppSettings(t *testing.T) {
 		}
 	}
 
+	if isOldNginx(t) {
+		s.run(t, "service set chat --balance source --wait 30s")
+	}
 	for _, service := range streamServices {
 		s.mustRun(t, recipeFor(t, service)...)
 	}
 	afterCommand := startStreamVisitors(t, first, second)
-	third := s.joinBalancer(t, testsite.BalancerOptions{Name: "lb3"})
+	third := s.joinStreamBalancer(t, "lb3")
 	fromStart := startStreamVisitors(t, third)
 	must(t, third.Start(t.Context()))
 	afterCommand.wantOnly(t, "after one command", "blue")
@@ -65,6 +69,29 @@ func TestAppSettings(t *testing.T) {
 		s.mustRun(t, "route", "set", service+".test", service+"-green", "--wait=1m")
 	}
 	startStreamVisitors(t, first, second, third).wantOnly(t, "after the switch", "green")
+}
+
+// isOldNginx reports whether the load balancers need the manual's substitutes for cookies and for gRPC on port 80.
+func isOldNginx(t *testing.T) bool {
+	t.Helper()
+	return *appsViaNginx && !nginxSetsCookies(t)
+}
+
+// A streamBalancer is a load balancer with its port for gRPC clients.
+type streamBalancer struct {
+	*testsite.Balancer
+	grpcPort string
+}
+
+func (s *site) joinStreamBalancer(t *testing.T, name string) streamBalancer {
+	t.Helper()
+	b := s.joinBalancer(t, appBalancer(name))
+	if !isOldNginx(t) {
+		return streamBalancer{b, b.Port}
+	}
+	port := lbtest.FreePort(t)
+	must(t, b.AddRule("listen 127.0.0.1:"+port+" http2;"))
+	return streamBalancer{b, port}
 }
 
 // recipeFor returns the arguments of the first command in recipes.md for a service.
@@ -105,10 +132,10 @@ func (s *site) addStreamHosts(t *testing.T, color, suffix string) {
 type streamVisitors []*bufio.Reader
 
 // startStreamVisitors returns when the visits begin.
-func startStreamVisitors(t *testing.T, balancers ...*testsite.Balancer) (all streamVisitors) {
+func startStreamVisitors(t *testing.T, balancers ...streamBalancer) (all streamVisitors) {
 	t.Helper()
 	for _, b := range balancers {
-		cmd := exec.CommandContext(t.Context(), debianPython, "testdata/streams/visit.py", b.Port, strconv.Itoa(streamVisits))
+		cmd := exec.CommandContext(t.Context(), debianPython, "testdata/streams/visit.py", b.Port, b.grpcPort, strconv.Itoa(streamVisits))
 		log, _ := lbtest.NewLog(t)
 		cmd.Stderr = log
 		pipe, err := cmd.StdoutPipe()

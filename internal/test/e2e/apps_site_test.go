@@ -89,8 +89,11 @@ func startAppSite(t *testing.T, f framework) *appSite {
 	}
 	s.joinAsDocumented(t, s.canary, "canary")
 	for _, name := range []string{"vm6", "vm7"} {
-		b := s.joinBalancer(t, testsite.BalancerOptions{Name: name})
-		must(t, b.AddRule(asIfHTTPS), b.Start(t.Context()))
+		b := s.joinBalancer(t, appBalancer(name))
+		if !*appsViaNginx { // nginx passes on what the visitors say.
+			must(t, b.AddRule(asIfHTTPS))
+		}
+		must(t, b.Start(t.Context()))
 		s.ours.ports = append(s.ours.ports, b.Port)
 		twin := startStaticSide(t, "http", "web", asIfHTTPS+"\noption forwardfor\n"+staticBackend("web", "timeout server 50s", servers))
 		s.static.ports = append(s.static.ports, twin)

@@ -5,6 +5,7 @@ package e2e
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,7 +23,15 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-var allApps = flag.Bool("apps.all", false, "run TestApps with all frameworks, and not only with Django")
+var (
+	allApps      = flag.Bool("apps.all", false, "run TestApps with all frameworks, and not only with Django")
+	appsViaNginx = flag.Bool("apps.nginx", false, "join the load balancers of TestApps and TestAppSettings with a fresh nginx")
+)
+
+// appBalancer returns the options of a load balancer in front of the applications.
+func appBalancer(name string) testsite.BalancerOptions {
+	return testsite.BalancerOptions{Name: name, Nginx: *appsViaNginx, IsFresh: true}
+}
 
 // A framework has a section in frameworks.md, and an application in testdata/apps.
 type framework struct {
@@ -73,12 +82,16 @@ func TestApps(t *testing.T) {
 	for _, f := range frameworks {
 		t.Run(f.name, func(t *testing.T) {
 			enqueue(t, queue, 1)
-			if inNamespaces(t, "-apps.all") {
+			if inNamespaces(t, "-apps.all", fmt.Sprint("-apps.nginx=", *appsViaNginx)) {
 				startAppSite(t, f).runScenarios(t)
 			}
 		})
 	}
 }
+
+// beyondNginx are the scenarios that need what nginx lacks, see docs/lbsync.md. It cannot tell hung hosts from busy ones, and repeats a GET
+// that a host has not answered.
+var beyondNginx = []string{"deadlock", "crash"}
 
 func (s *appSite) runScenarios(t *testing.T) {
 	t.Helper()
@@ -100,6 +113,9 @@ func (s *appSite) runScenarios(t *testing.T) {
 		{"stream", s.streamAcrossReloads},
 		{"crash", s.crash},
 	} {
+		if *appsViaNginx && slices.Contains(beyondNginx, scenario.name) {
+			continue
+		}
 		t.Run(scenario.name, func(t *testing.T) {
 			s.awaitHealthy(t)
 			t.Log("begins at", time.Now().Format(time.StampMilli))
@@ -292,8 +308,12 @@ func (s *appSite) hang(t *testing.T) {
 		last = max(last, v.Sent.Sub(frozen))
 	}
 	t.Logf("the host got its last visitor after %v", last.Round(10*time.Millisecond))
-	if last > 3*time.Second {
-		t.Error("the host has not left within 3 s")
+	limit := 3 * time.Second
+	if *appsViaNginx {
+		limit += time.Second // It needs a check of its files, and a reload.
+	}
+	if last > limit {
+		t.Errorf("the host has not left within %v", limit)
 	}
 	wantNoMoreLost(t, ours, static)
 	s.wantIdleCanary(t, ours)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rollcall/lbsync/lbtest"
 )
 
 // certLifetime is so short that every certificate expires, and each connection outlives its own, while the test runs.
@@ -20,9 +22,15 @@ const certLifetime = 30 * time.Second
 
 // The six commands of docs/quickstart.md set up a cluster from the Debian package, on booted machines with two networks. It survives
 // the loss of its first node: a host joins, and all certificates renew, without a failed request.
-func TestQuickstart(t *testing.T) {
+func TestQuickstart(t *testing.T) { runQuickstart(t, "haproxy") }
+
+// All of that also holds if the load balancer has a freshly installed nginx, which is the one in the PATH.
+func TestQuickstartWithNginx(t *testing.T) { runQuickstart(t, "nginx") }
+
+func runQuickstart(t *testing.T, proxy string) {
+	t.Helper()
 	runsMachines(t)
-	q := &quickstart{document: openDocument(t, "docs/quickstart.md"), machines: newMachines(t, 7)}
+	q := &quickstart{document: openDocument(t, "docs/quickstart.md"), machines: newMachines(t, 7), proxy: proxy}
 	for _, m := range q.machines {
 		m.place.rent()
 	}
@@ -30,7 +38,11 @@ func TestQuickstart(t *testing.T) {
 	for _, name := range []string{"vm3", "vm4", "vm5", "vm7"} {
 		q.do(name, webServer)
 	}
-	q.do("vm6", "systemctl enable --now haproxy")
+	if proxy == "nginx" {
+		q.do("vm6", "rm -rf /usr/sbin/haproxy /etc/nginx/modules-enabled/*\ncp "+lbtest.Program(t, "nginx")+" nginx; mv nginx /usr/sbin/")
+		t.Log(q.do("vm6", "nginx -v 2>&1"))
+	}
+	q.do("vm6", "systemctl enable --now "+proxy)
 	q.do("vm1", "export ROLLCALL_CERT_LIFETIME="+certLifetime.String())
 
 	printed := q.run("registry init\n")
@@ -151,7 +163,7 @@ func (q *quickstart) wantAllOK(log string) int {
 // repeats runs the commands again, which restarts nothing. A node becomes a host too, and a host adds a service and reboots.
 func (q *quickstart) repeats(joins map[string]string) {
 	q.t.Helper()
-	const pids = "systemctl show -P MainPID rollcall-registry rollcall-host rollcall-lbsync haproxy"
+	pids := "systemctl show -P MainPID rollcall-registry rollcall-host rollcall-lbsync " + q.proxy
 	for name, command := range map[string]string{"vm2": joins["node"], "vm3": "registry init", "vm4": joins["host"], "vm6": joins["balancer"]} {
 		before := q.do(name, pids)
 		if got := q.do(name, command); !strings.Contains(got, "already") || q.do(name, pids) != before {
@@ -161,10 +173,11 @@ func (q *quickstart) repeats(joins map[string]string) {
 	if got := q.do("vm4", strings.TrimSpace(joins["host"])+" --check 'test -r /etc/shadow' 2>&1 || true"); !strings.Contains(got, "keeps its settings") {
 		q.t.Errorf("a check that only root passes: %s", got)
 	}
-	const haproxy = "systemctl show -P MainPID haproxy"
-	before := q.do("vm6", haproxy)
-	if q.do("vm6", "rm /var/lib/rollcall/balancer/cert.pem\n"+q.do("vm2", "registry token create --role balancer")); q.do("vm6", haproxy) != before {
-		q.t.Error("HAProxy has visitors, and a new certificate has restarted it")
+	proxyPID := "systemctl show -P MainPID " + q.proxy
+	before := q.do("vm6", proxyPID)
+	q.do("vm6", "rm /var/lib/rollcall/balancer/cert.pem\n"+q.do("vm2", "registry token create --role balancer"))
+	if q.do("vm6", proxyPID) != before {
+		q.t.Error("the load balancer has visitors, and a new certificate has restarted it")
 	}
 	for name, service := range map[string]string{"vm3": "web", "vm4": "api"} {
 		want := fmt.Sprintf("Registered /services/%s/%s as 10.0.0.%s:8080", service, name, name[2:])
@@ -198,7 +211,8 @@ func (q *quickstart) revokes() {
 	q.t.Log(q.do("vm3", "registry machines; registry token list"))
 }
 
-// uninstalls purges the package in the order of install.md. No key is left on a machine with two roles, and HAProxy restarts with its hosts and routes.
+// uninstalls purges the package in the order of install.md. No key is left on a machine with two roles, and the load balancer
+// restarts with its hosts and routes.
 func (q *quickstart) uninstalls() {
 	q.t.Helper()
 	purge := docBlock{where: "uninstall", text: "dpkg -P rollcall"}
@@ -209,7 +223,7 @@ func (q *quickstart) uninstalls() {
 	if got := q.do("vm3", "find /etc/rollcall /var/lib/rollcall /var/lib/private -type f 2>/dev/null || true"); got != "" {
 		q.t.Errorf("left after a purge:\n%s", got)
 	}
-	q.do("vm6", "systemctl restart haproxy")
+	q.do("vm6", "systemctl restart "+q.proxy)
 	if got := q.do("vm2", "curl -s 'http://10.0.0.6/?[1-6]' | sort -u"); got != "hello from vm3\nhello from vm4\nhello from vm5\n" {
 		q.t.Errorf("without Rollcall, visitors get %q", got)
 	}
@@ -229,6 +243,7 @@ type quickstart struct {
 	*document
 	machines map[string]*machine
 	latest   []string // the machines of the latest block
+	proxy    string   // the unit of the load balancer
 }
 
 // machineNames are the machines in the sentence before a block.

@@ -108,8 +108,16 @@ func (q *quickstart) changesSettings() {
 	q.t.Helper()
 	d := q.page("services.md")
 	set := d.on("registry service set web", "vm2")
-	q.wantPrinted(q.do("vm2", strings.TrimSpace(set.text)+" 2>&1"), d.take("text", "web: sticky").text)
-	q.wantPrinted(q.do("vm6", "curl -fsSi http://127.0.0.1/"), "rollcall_web=")
+	printed := d.take("text", "web: sticky").text
+	if q.proxy == "nginx" {
+		printed = strings.Replace(printed, "pools.cfg", "pools.conf", 1)
+	}
+	if q.proxy == "nginx" && !nginxSetsCookies(q.t) {
+		q.wantPrinted(q.do("vm2", strings.TrimSpace(set.text)+" 2>&1 || true"), "--balance source")
+	} else {
+		q.wantPrinted(q.do("vm2", strings.TrimSpace(set.text)+" 2>&1"), printed)
+		q.wantPrinted(q.do("vm6", "curl -fsSi http://127.0.0.1/"), "rollcall_web=")
+	}
 	d.run("registry service set api")
 	d.run("registry service show")
 	d.run("registry service set green")

@@ -49,6 +49,8 @@ var twoServices = testsite.Options{Services: []string{defaultService, nextServic
 var (
 	withHAProxy = testsite.BalancerOptions{Name: "haproxy"}
 	withNginx   = testsite.BalancerOptions{Name: "nginx", Nginx: true}
+	// withFreshNginx is set up by the join alone.
+	withFreshNginx = testsite.BalancerOptions{Name: "nginx", Nginx: true, IsFresh: true}
 )
 
 // joinBalancer returns a load balancer with more settings in lbsync.yaml. It has not started.

@@ -125,6 +125,7 @@ var groups = []struct {
 	{restartMutants, restartTests},
 	{joinMutants, joinTests},
 	{podMutants, podTests},
+	{joinedNginxMutants, joinedNginxTests},
 	{sharedMutants, sharedTests},
 	{remoteMutants, remoteTests},
 	{uiMutants, uiTests},

@@ -16,6 +16,10 @@ type BalancerOptions struct {
 	Name string
 	// Nginx selects nginx in place of HAProxy. A joined one is connected with "registry lbsync init --routes".
 	Nginx bool
+	// IsFresh gives nginx only its package's files, so that the join sets it up.
+	IsFresh bool
+	// JoinFlags are further flags for the join of a fresh load balancer.
+	JoinFlags []string
 	// Bind is the IP:PORT for visitors. Default: a free port at 127.0.0.1.
 	Bind string
 }
@@ -29,7 +33,8 @@ type Balancer struct {
 	// Pools is the path of lbsync's file, and Frontend that of the operator's. Only HAProxy has the sockets.
 	Pools, Frontend, RuntimeSocket, MasterSocket string
 
-	bind string
+	bind      string
+	joinFlags []string
 }
 
 // The files of a load balancer.
@@ -57,7 +62,23 @@ defaults
 const packagedErrorPage = "/etc/haproxy/errors/503.http"
 
 // ownNginx is an operator's file. UPSTREAM stands for the source of the hosts.
-const ownNginx = `daemon off;
+const ownNginx = nginxHead + `    UPSTREAM
+    server {
+        listen BIND;
+        location / {
+            proxy_pass http://SERVICE;
+        }
+    }
+}
+`
+
+// packagedNginx includes what Debian's package does.
+const packagedNginx = nginxHead + `    include ROOT/etc/nginx/conf.d/*.conf;
+}
+`
+
+// nginxHead keeps nginx's files on its machine.
+const nginxHead = `daemon off;
 pid ROOT/run/nginx.pid;
 error_log stderr;
 events {}
@@ -68,19 +89,11 @@ http {
     fastcgi_temp_path ROOT/run/fastcgi;
     uwsgi_temp_path ROOT/run/uwsgi;
     scgi_temp_path ROOT/run/scgi;
-    UPSTREAM
-    server {
-        listen BIND;
-        location / {
-            proxy_pass http://SERVICE;
-        }
-    }
-}
 `
 
 // JoinBalancer writes the files of a load balancer. It starts nothing, so that the caller can edit them.
 func (s *Site) JoinBalancer(ctx context.Context, o BalancerOptions) (*Balancer, error) {
-	b := &Balancer{bind: o.Bind}
+	b := &Balancer{bind: o.Bind, joinFlags: o.JoinFlags}
 	var errs [3]error
 	b.Machine, errs[0] = s.newMachine(o.Name)
 	b.Status, errs[1] = ports.FreeAddr(ctx)
@@ -92,7 +105,10 @@ func (s *Site) JoinBalancer(ctx context.Context, o BalancerOptions) (*Balancer, 
 	}
 	_, b.Port, _ = strings.Cut(b.bind, ":")
 	install := b.installHAProxy
-	if o.Nginx {
+	switch {
+	case o.Nginx && o.IsFresh:
+		install = b.installFreshNginx
+	case o.Nginx:
 		install = b.installNginx
 	}
 	if err := install(ctx); err != nil {
@@ -122,6 +138,20 @@ func (b *Balancer) installNginx(ctx context.Context) (err error) {
 	return b.site.setup.nginx(ctx, b)
 }
 
+func (b *Balancer) installFreshNginx(ctx context.Context) error {
+	j, isJoined := b.site.setup.(*joined)
+	if !isJoined {
+		return errors.New("a site that is set up by hand has no join")
+	}
+	b.Pools = b.Path("etc/nginx/pools.conf")
+	b.Frontend = b.Path("etc/nginx/conf.d/frontend.conf")
+	// nginx's workers pass through the site's directory.
+	if err := errors.Join(b.Write(NginxFile, b.fill(packagedNginx)), os.Chmod(b.site.dir, 0o755)); err != nil {
+		return err
+	}
+	return j.freshBalancer(ctx, b)
+}
+
 func (b *Balancer) fill(text string, more ...string) string {
 	return strings.NewReplacer(append(more, "ROOT", b.root, "BIND", b.bind, "SERVICE", b.site.Services[0])...).Replace(text)
 }
@@ -133,9 +163,13 @@ func (b *Balancer) Configure(settings string) error { return b.configure(LbsyncF
 // rulesComment marks the place for an operator's rules in HAProxy's frontend.
 const rulesComment = "# Your http-request rules go here."
 
-// AddRule adds a line to HAProxy's frontend, before the route rules. A running HAProxy needs a reload.
+// AddRule adds a line to the frontend of a join, before the route rules. A running load balancer needs a reload.
 func (b *Balancer) AddRule(line string) error {
-	return b.Edit(b.Frontend, rulesComment, line+"\n    "+rulesComment)
+	place := rulesComment
+	if b.MasterSocket == "" {
+		place = "# Your rules go here."
+	}
+	return b.Edit(b.Frontend, place, line+"\n    "+place)
 }
 
 // Start starts HAProxy or nginx, and lbsync when that accepts connections.

@@ -50,12 +50,17 @@ func (j *joined) haproxy(ctx context.Context, b *Balancer) error {
 	if err := b.Write("etc/default/haproxy", `EXTRAOPTS="-S `+b.MasterSocket+"\"\n"); err != nil {
 		return err
 	}
-	commands, err := j.join(ctx, b.Machine, "balancer", "--service", j.site.Services[0], "--bind", b.bind)
+	return j.freshBalancer(ctx, b)
+}
+
+func (j *joined) freshBalancer(ctx context.Context, b *Balancer) error {
+	flags := append([]string{"--service", j.site.Services[0], "--bind", b.bind}, b.joinFlags...)
+	commands, err := j.join(ctx, b.Machine, "balancer", flags...)
 	if err != nil {
 		return err
 	}
 	if len(commands) != 2 {
-		return errors.New("join has not set HAProxy up: is it installed?")
+		return errors.New("join has not set the load balancer up: is it installed?")
 	}
 	var errs [2]error
 	b.Proxy, errs[0] = b.newProxy(commands[0]...)

@@ -1,5 +1,6 @@
-"""The visitors of TestAppSettings: visit.py PORT COUNT. It prints "ready", and at the end the results of each kind of visit as JSON.
+"""The visitors of TestAppSettings: visit.py PORT GRPC_PORT COUNT.
 
+It prints "ready", and at the end the results of each kind of visit as JSON.
 A visit is repeated only while the port is closed or answers 503, so the first answer of a new load balancer counts.
 """
 
@@ -13,8 +14,9 @@ import grpc
 import socketio
 
 port = sys.argv[1]
-count = int(sys.argv[2])
+count = int(sys.argv[3])
 address = "127.0.0.1:" + port
+grpc_address = "127.0.0.1:" + sys.argv[2]
 NOT_SERVING = ("status: 503", "status code 503", "Connection refused", "Connect call failed")
 
 
@@ -53,7 +55,7 @@ async def socket_io():
 
 def channel():
     options = {"grpc.default_authority": "api.test", "grpc.use_local_subchannel_pool": 1, "grpc.enable_http_proxy": 0}
-    return grpc.aio.insecure_channel(address, list(options.items()))
+    return grpc.aio.insecure_channel(grpc_address, list(options.items()))
 
 
 async def grpc_call():

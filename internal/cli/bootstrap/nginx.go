@@ -1,0 +1,59 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"rollcall/lbsync/setup"
+)
+
+// planProxy returns the plan for HAProxy, or for nginx on a machine that has no HAProxy or that has nginx's frontend.
+func (b *balancerRole) planProxy(ctx context.Context, fresh setup.Fresh) (*setup.FreshPlan, error) {
+	if !b.isNginx {
+		fresh.File = b.path("etc/haproxy/haproxy.cfg")
+		fresh.ServiceFile = b.path("etc/default/haproxy")
+		plan, err := fresh.Plan(ctx)
+		if !errors.Is(err, setup.ErrNotInstalled) {
+			return plan, err
+		}
+	}
+	b.isNginx = true
+	fresh.File = b.path("etc/nginx/nginx.conf")
+	return fresh.PlanNginx(ctx)
+}
+
+func (b *balancerRole) nginxFrontend() string { return b.path("etc/nginx/conf.d/frontend.conf") }
+
+// startNginx restarts one that gets new files: a reload cannot move a port from all addresses to one. It returns a function that fails
+// if nginx has exited.
+func (b *balancerRole) startNginx(ctx context.Context) (check func() error, err error) {
+	nginx := service{unit: "nginx", command: b.plan.Command, onChange: keep}
+	if len(b.plan.Files) > 0 {
+		nginx.onChange = restart
+	}
+	isOutsideSystemd := b.plan.Master != 0 && !b.NoStart && !b.hasUnit(ctx, nginx)
+	if isOutsideSystemd && nginx.onChange == keep {
+		return func() error { return nil }, nil
+	}
+	if isOutsideSystemd {
+		if err := stopNginx(ctx, b.plan.Master); err != nil {
+			return nil, err
+		}
+	}
+	return b.watcher(ctx, nginx), b.machine.start(ctx, nginx)
+}
+
+var errNginxRuns = errors.New("nginx does not stop; kill it, and repeat this command")
+
+func stopNginx(ctx context.Context, master int) error {
+	if err := syscall.Kill(master, syscall.SIGTERM); err != nil {
+		return err
+	}
+	return await(ctx, startTimeout, func() error {
+		if isRunning(master) {
+			return errNginxRuns
+		}
+		return nil
+	})
+}
