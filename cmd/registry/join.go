@@ -13,6 +13,7 @@ import (
 	"rollcall/internal/cli/bootstrap"
 	"rollcall/internal/cli/settings"
 	"rollcall/internal/model/pki"
+	"rollcall/internal/model/realip"
 	"rollcall/internal/security/enroll"
 )
 
@@ -38,17 +39,21 @@ installed HAProxy or nginx gets a frontend. For one with your own configuration,
 
 A host's join succeeds when its entry is up. If the service starts later, the agent still
 registers it. The command is safe to repeat, also with a corrected --port, --route, --check,
---check-host or --check-header. It overwrites no other setting, and a refused join changes
-nothing. It warns if the check only gets a redirect, or if it gets a cookie.
+--check-host, --check-header or --real-ip. It overwrites no other setting, and a refused join
+changes nothing. It warns if the check only gets a redirect, or if it gets a cookie.
 
 Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined but is not up.`,
 		Example: `  registry join 10.0.0.1 --token rc-node-...
   registry join 10.0.0.1,10.0.0.2 --token rc-host-... --service web --port 8080 --check /health
-  registry join 10.0.0.1 --token rc-host-... --docker`,
+  registry join 10.0.0.1 --token rc-host-... --docker
+  registry join 10.0.0.1 --token rc-balancer-... --real-ip proxy-protocol=10.0.9.0/24`,
 		Args: oneArg("the address of a node is required"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.Token, err = joinToken(token, tokenFile); err == nil {
 				err = checkRoleFlags(app.origins, o.Token.Role)
+			}
+			if err == nil {
+				o.RealIP, err = parseRealIP(o.RealIP)
 			}
 			if o.Wait < 0 {
 				err = fmt.Errorf("--wait %v: must not be negative", o.Wait)
@@ -80,10 +85,24 @@ Exit codes: 2 if no node answers, 4 if it is refused, 5 if the host has joined b
 	flags.StringArrayVar(&o.CheckHeaders, "check-header", nil, `host: "Name: value" adds a header to an HTTP check, and "Name:" removes one; a new check has "X-Forwarded-Proto: https"`)
 	flags.StringSliceVar(&o.RouteNames, "route", nil, "host: routes to create for the service if they are missing, such as shop.example.com/api")
 	flags.StringVar(&o.Bind, "bind", "", "load balancer: address of a new frontend (default :80)")
+	flags.StringVar(&o.RealIP, "real-ip", "",
+		"load balancer: proxies that pass on the visitor's address; proxy-protocol=NETWORKS, HEADER=NETWORKS or none (default the cluster's)")
 	flags.BoolVar(&forgets, "forget-only", false, `with a reusable load balancer token: join only to run "registry hooks --balancers"`)
 	flags.BoolVar(&o.Docker, "docker", false, "host: register its containers with the label rollcall.service, for all services of the token")
 	flags.DurationVar(&o.Wait, "wait", 0, "maximum time to wait for a node or a free name, and then for the host's entry; 0 waits for neither (default 5m and 30s)")
 	return cmd
+}
+
+// parseRealIP returns the flag's value in the form in which it can be compared.
+func parseRealIP(value string) (string, error) {
+	if value == "" {
+		return "", nil
+	}
+	source, err := realip.Parse(value)
+	if err != nil {
+		return "", fmt.Errorf("--real-ip: %w", err)
+	}
+	return source.String(), nil
 }
 
 func joinToken(token, file string) (enroll.Secret, error) {
@@ -116,6 +135,7 @@ var roleFlags = []struct {
 	{"service", []pki.Role{pki.Host, pki.Balancer}},
 	{"forget-only", []pki.Role{pki.Balancer}},
 	{"bind", []pki.Role{pki.Balancer}},
+	{"real-ip", []pki.Role{pki.Balancer}},
 }
 
 // checkRoleFlags refuses flags of another role than the token's: a host that is given a node's token must not become a node.

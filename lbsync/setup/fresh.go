@@ -39,7 +39,8 @@ type Fresh struct {
 	Service string
 	// Bind is the frontend's address; empty is ":80". Without an IP, it includes IPv6 if the machine has that.
 	Bind string
-	// RealIP says which proxies pass on the visitor's address, and how, as the flag --real-ip of "registry join" does. Empty is none.
+	// RealIP says which proxies pass on the visitor's address, and how, as the flag --real-ip of "registry join" does.
+	// It also changes a frontend that exists. Empty leaves that as it is.
 	RealIP string
 	// Endpoints are the URLs of registry nodes. At least one.
 	Endpoints []string

@@ -31,12 +31,16 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 			}
 		}
 	}
+	texts[s.frontend], err = s.withRealIP(texts[s.frontend])
+	if err != nil {
+		return nil, err
+	}
 	texts[s.pools], err = firstPools(s.pools, s.config, texts[s.config])
 	if err != nil {
 		return nil, err
 	}
 	add := func(f *ownFile) {
-		if f.text == "" {
+		if f.text == "" || f == s.frontend && texts[f] != f.text {
 			files = append(files, File{f.path, []byte(texts[f]), f.mode})
 		}
 	}

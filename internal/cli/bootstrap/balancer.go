@@ -30,6 +30,7 @@ type balancerRole struct {
 	plan     *setup.FreshPlan
 	notFresh error  // why there is no plan
 	service  string // that of the frontend, if this run writes it
+	realIP   realIPChoice
 }
 
 func newBalancerRole(j *joiner) *balancerRole {
@@ -93,7 +94,7 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 	if len(view.Services) > 0 {
 		fresh.Service = cmp.Or(fresh.Service, view.Services[0])
 	}
-	b.plan, err = b.planProxy(ctx, fresh)
+	b.plan, err = b.planWithRealIP(ctx, fresh, view)
 	if errors.Is(err, setup.ErrNotFresh) {
 		b.notFresh = err
 		return nil
@@ -142,12 +143,14 @@ func (b *balancerRole) files(*enroll.Answer) []file {
 		files = append(files, file{path: link, isUnlinked: true})
 	}
 	for _, f := range b.plan.Files {
-		files = append(files, file{path: f.Path, content: string(f.Content), mode: f.Mode, replaces: true})
+		isEdit := f.Path == b.frontend() && exists(f.Path)
+		files = append(files, file{path: f.Path, content: string(f.Content), mode: f.Mode, replaces: true, keepsAccess: isEdit})
 	}
 	return files
 }
 
 func (b *balancerRole) start(ctx context.Context) error {
+	b.sayRealIP()
 	if b.plan == nil {
 		b.sayHowToConnect()
 		return nil
@@ -203,6 +206,8 @@ func (b *balancerRole) startHAProxy(ctx context.Context) (check func() error, er
 	haproxy := service{unit: "haproxy", command: append(b.plan.Command, "-db"), onChange: keep} // With -db it keeps its pid.
 	if !b.isLoaded() {                                                                          // A reload would not load more files.
 		haproxy.onChange = restart
+	} else if b.opts.RealIP != "" { // Also after a run that has edited the frontend, and then failed.
+		haproxy.onChange = reload
 	}
 	return b.watcher(ctx, haproxy), b.machine.start(ctx, haproxy)
 }

@@ -34,6 +34,8 @@ type JoinOptions struct {
 	RouteNames []string
 	// Bind is where a fresh load balancer listens. Default: port 80.
 	Bind string
+	// RealIP is for a load balancer's frontend, in the form of realip.Source.String. Default: that of the cluster.
+	RealIP string
 	// Docker makes a host register its labelled containers, for Service or for all services of the token.
 	Docker bool
 	// Wait is how long to retry while no node answers or the name is taken. EntryWait is how long a host then waits until its entries are up.
@@ -232,6 +234,9 @@ func (j *joiner) request() enroll.Request {
 	r := enroll.Request{Token: j.opts.Token, Name: j.Name, Service: j.opts.Service, Declared: j.declared, Key: j.key}
 	if j.role == pki.Node {
 		r.Addresses = j.certAddresses()
+	}
+	if j.role == pki.Balancer {
+		r.RealIP = j.opts.RealIP
 	}
 	if j.role == pki.Host {
 		r.Others = j.joinedServices()

@@ -77,6 +77,7 @@ func (r Request) send(ctx context.Context, endpoints []string, dryRun bool) (*An
 	}
 	req := joinRequest{
 		Token: r.Token.Text(), CSR: csr, Name: r.Name, Service: r.Service, AllServices: r.Service == "", Others: r.Others, Addresses: r.Addresses, DryRun: dryRun,
+		RealIP: r.RealIP,
 	}
 	for _, ip := range r.Declared {
 		req.Declared = append(req.Declared, ip.String())

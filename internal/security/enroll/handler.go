@@ -150,6 +150,7 @@ func (s *Service) renew(cert *x509.Certificate, now time.Time) (*Answer, *x509.C
 	answer := &Answer{}
 	if id.Role == pki.Balancer {
 		s.ledger.suggestService(answer)
+		answer.RealIP = s.ledger.realIP("")
 	}
 	if !s.isDue(cert, now) {
 		return answer, cert, nil
@@ -168,6 +169,7 @@ type admission struct {
 	machine  inventory.Machine
 	csr      *x509.CertificateRequest
 	service  string              // that of a load balancer
+	realIP   string              // the cluster's, if it is a load balancer
 	replaces []inventory.Machine // previous machines with the same name
 }
 
@@ -188,6 +190,8 @@ func (s *Service) join(req *joinRequest, from netip.Addr, now time.Time) (*Answe
 	if a.machine.Role == pki.Balancer {
 		s.ledger.suggestService(answer)
 		a.service = cmp.Or(req.Service, cmp.Or(answer.Services...))
+		a.realIP = s.ledger.realIP(req.RealIP)
+		answer.RealIP = a.realIP
 	}
 	if req.DryRun {
 		answer.Cluster = nil
@@ -299,6 +303,9 @@ func (s *Service) commit(a *admission, now time.Time) error {
 		if err := s.ledger.put(usedDir.Child(a.token.ID), key.Name(), 0); err != nil {
 			return err
 		}
+	}
+	if err := s.ledger.noteRealIP(a.realIP); err != nil {
+		return err
 	}
 	if err := s.ledger.noteService(a.service); err != nil {
 		return err

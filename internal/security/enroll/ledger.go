@@ -225,7 +225,7 @@ func (l ledger) setService(name string) error {
 
 // noteService records the service of the first load balancer.
 func (l ledger) noteService(name string) error {
-	if _, exists := l.value(serviceKey); exists || !pool.IsServiceName(name) || len(l.machines(string(pki.Balancer)+":")) > 0 {
+	if !pool.IsServiceName(name) || l.hasHadBalancer() {
 		return nil
 	}
 	return l.put(serviceKey, name, 0)

@@ -32,6 +32,8 @@ type joinRequest struct {
 	AllServices bool   `json:"all_services,omitempty"`
 	// Others are further services of a host. It gets those that the token allows.
 	Others []string `json:"others,omitempty"`
+	// RealIP is the --real-ip of a load balancer.
+	RealIP string `json:"real_ip,omitempty"`
 	// Addresses are those of a node, for its certificate.
 	Addresses []string `json:"addresses,omitempty"`
 	// Declared are the addresses of another machine. They count only at a shared URL.
@@ -73,6 +75,8 @@ type Answer struct {
 	// Services are those of the token. A load balancer whose token has none gets the cluster's service, or the Candidates if that is unclear.
 	Services   []string `json:"services,omitempty"`
 	Candidates []string `json:"candidates,omitempty"`
+	// RealIP is the value of [RealIPKey], for a load balancer.
+	RealIP string `json:"real_ip,omitempty"`
 	// Cluster is for nodes only.
 	Cluster *Cluster `json:"cluster,omitempty"`
 	// Network is the one by which the answer came.
@@ -161,6 +165,8 @@ type Request struct {
 	Service   string
 	Others    []string
 	Addresses []string
+	// RealIP is for a load balancer.
+	RealIP string
 	// Declared is the result of [Declare].
 	Declared []netip.Addr
 	// Key is the machine's private key in PEM. It is not sent.
