@@ -63,7 +63,7 @@ func (p Port) Serve(ctx context.Context, address string) (net.Addr, error) {
 	}
 	admitsPublic := host != "" || enroll.NetworkOf(p.TLS.Cert).IsPublic()
 	go func() {
-		err := Serve(ctx, l, p.handler(admitsPublic), p.Log)
+		err := Serve(ctx, proxyListener{l.(*net.TCPListener)}, p.handler(admitsPublic), p.Log)
 		if err != nil {
 			p.Log.ErrorContext(ctx, "monitoring port failed", "error", err)
 		}
