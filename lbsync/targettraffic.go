@@ -64,6 +64,12 @@ func (t *trafficHistory) services() map[string]traffic.Service {
 	return t.meter.Services(time.Now())
 }
 
+func (t *trafficHistory) mismatch() traffic.Mismatch {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.meter.Mismatch()
+}
+
 func (t *trafficHistory) progress(service string) map[netip.AddrPort]traffic.Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,6 +125,7 @@ func (t *targetTraffic) publish(ctx context.Context, to *publish.Reporter) {
 		return
 	}
 	summary := traffic.Summary{Name: t.header.Name, Config: t.header.Config, Member: to.MemberID(t.header.Config), Services: t.services()}
+	summary.Mismatch = t.mismatch()
 	failedBefore := t.publisher.Failing()
 	err := t.publisher.Publish(ctx, time.Now(), to.Put, to.Root, summary)
 	if err != nil && !failedBefore && ctx.Err() == nil {

@@ -65,6 +65,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
@@ -143,6 +144,8 @@ type Driver struct {
 	health       *healthKeeper
 	outliers     *outlierKeeper
 	routes       routes // only ReadTraffic uses them
+	// frontends are those of the latest ReadTraffic.
+	frontends map[string]traffic.Frontend
 	// responseTimeouts are those that the operator has set, by service. naming guards them.
 	responseTimeouts map[string]time.Duration
 	// extraCheckTime prolongs the wait for first checks. Tests set it, so that a busy machine does not change their results.

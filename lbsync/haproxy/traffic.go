@@ -34,6 +34,7 @@ func (d *Driver) ReadTraffic(ctx context.Context) (traffic.Reading, error) {
 		}
 		r.Backends[name] = b
 	}
+	d.addRefusals(ctx, r.Frontends)
 	d.outliers.annotate(r)
 	return r, err
 }
@@ -73,6 +74,9 @@ const (
 	colUserWeight
 	colBalanced
 	colSent
+	colConnections
+	colRequests
+	colRequestErrors
 )
 
 var trafficColumns = []string{
@@ -82,7 +86,7 @@ var trafficColumns = []string{
 	colAborted: "cli_abrt", col1xx: "hrsp_1xx", col2xx: "hrsp_2xx", col3xx: "hrsp_3xx", col4xx: "hrsp_4xx",
 	col5xx: "hrsp_5xx", colOtherStatus: "hrsp_other", colCheckStatus: "check_status", colCheckDescription: "check_desc", colCheckCode: "check_code",
 	colCheckOutput: "last_chk", colTruncated: "srv_abrt", colWeight: "weight", colUserWeight: "uweight", colBalanced: "lbtot",
-	colSent: "bout",
+	colSent: "bout", colConnections: "conn_tot", colRequests: "req_tot", colRequestErrors: "ereq",
 }
 
 // A statRow is a row of show stat, with the places of trafficColumns.
@@ -116,12 +120,16 @@ func parseTraffic(reply string, services []string) (traffic.Reading, error) {
 		servers[name] = map[string]traffic.Server{}
 	}
 	r, fields := traffic.Reading{Backends: make(map[string]traffic.Backend, len(services))}, slices.Max(row.places)+1
+	r.Frontends = map[string]traffic.Frontend{}
 	for line := range strings.Lines(rows) {
 		row.cut(line, t.separator, fields)
 		name := row.text(colProxy)
 		switch kind, own := row.text(colType), servers[name]; {
 		case kind == "0": // Frontend.
 			r.Unrouted += row.sum(col5xx)
+			if row.text(colMode) == "http" {
+				r.Frontends[strings.Clone(name)] = row.frontend()
+			}
 		case kind == "1": // Backend.
 			if r.Unrouted -= row.sum(col5xx); own != nil {
 				r.Backends[strings.Clone(name)] = row.backend(own)

@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/traffic"
 	"rollcall/registry/client"
 )
 
@@ -23,6 +24,8 @@ import (
 type Snapshot struct {
 	At       time.Time
 	Services []*Service // sorted by prefix
+	// Mismatches are the frontends that refuse all requests of a proxy, by the keys of their load balancers' reports.
+	Mismatches map[string]traffic.Mismatch
 	// Balancers, Off, Routes and Settings are only in a snapshot of all services.
 	Balancers []Balancer
 	Off       []OffBalancer

@@ -10,9 +10,13 @@ import (
 func (s Source) AddTraffic(ctx context.Context, snap *Snapshot) error {
 	counted, denied, err := s.ReadTraffic(ctx)
 	snap.Denied = append(snap.Denied, denied...)
+	snap.Mismatches = map[string]traffic.Mismatch{}
 	for _, one := range snap.Services {
 		for b := range one.Reporting {
 			b.Traffic = counted.At(b.Name, b.Config, b.Member)[b.Service]
+			if m := counted[[3]string{b.Name, b.Config, b.Member}].Mismatch; m != (traffic.Mismatch{}) {
+				snap.Mismatches[b.Key] = m
+			}
 		}
 	}
 	return err

@@ -79,6 +79,7 @@ func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 	for _, b := range snap.Balancers {
 		s.addBalancer(b)
 		s.addSettingsFault(b)
+		s.addMismatch(b)
 	}
 	s.addNewer() // It may be the cause of the problems that follow.
 	s.addSides()

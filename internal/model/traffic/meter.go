@@ -26,6 +26,8 @@ type Reading struct {
 	Backends map[string]Backend
 	// Unrouted counts the requests that frontends have answered with a 5xx themselves, as when they find no backend.
 	Unrouted int64
+	// Frontends are by their names.
+	Frontends map[string]Frontend
 }
 
 // A Backend is what a balancer has counted for a service. Connections stand for requests if it is TCP.
@@ -112,6 +114,8 @@ type Meter struct {
 	at       time.Time // of the latest reading
 	unrouted int64
 	services map[string]*serviceMeter
+
+	frontends map[string]*frontendMeter
 }
 
 type serviceMeter struct {
@@ -156,6 +160,7 @@ type serverSample struct {
 // Add takes a reading.
 func (m *Meter) Add(now time.Time, r Reading) {
 	unrouted := max(0, r.Unrouted-m.unrouted) // It is a difference of counters, so a fall need not be a restart.
+	m.addFrontends(now, r.Frontends)
 	m.services = keepKeys(m.services, r.Backends)
 	for name, b := range r.Backends {
 		s := m.services[name]

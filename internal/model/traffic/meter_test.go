@@ -37,7 +37,7 @@ func (b *balancer) run(seconds int, step func()) {
 		}
 		b.now, b.server.Addr = b.now.Add(2*time.Second), addr
 		b.Servers = map[string]Server{"a": b.server}
-		b.meter.Add(b.now, Reading{map[string]Backend{"web": b.Backend}, b.unrouted})
+		b.meter.Add(b.now, Reading{Backends: map[string]Backend{"web": b.Backend}, Unrouted: b.unrouted})
 	}
 }
 

@@ -102,6 +102,9 @@ type problem struct {
 
 func (s Summary) problems() map[string]problem {
 	found := map[string]problem{}
+	if s.Mismatch != (Mismatch{}) {
+		found[""] = problem{verdict: Failing} // No service has that name.
+	}
 	for name, one := range s.Services {
 		if one.Verdict.IsOutage() || one.Verdict == Degraded {
 			found[name] = problem{one.Verdict, one.LeftOver}

@@ -58,6 +58,8 @@ type Summary struct {
 	Member string `json:"member,omitempty"`
 	// Services are by their names in lbsync.yaml. Nothing is known of one that is missing.
 	Services map[string]Service `json:"services"`
+	// Mismatch is zero unless a frontend refuses all requests of a proxy.
+	Mismatch Mismatch `json:"mismatch,omitzero"`
 }
 
 // A Service has the present verdict, and the figures of the last Seconds, about a minute.
