@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -71,6 +72,34 @@ func TestBalancerPassesOnTheVisitorsAddress(t *testing.T) {
 		pod.await(t, "any.test/", "[127.0.0.1]")
 		if got := visit(t, "http://127.0.0.1:"+pod.ports[0], nil, claim); got != "["+want+"]" {
 			t.Errorf("with the proxies %s, the host sees %s", proxies, got)
+		}
+	}
+}
+
+func TestBalancerTakesTheRealIP(t *testing.T) {
+	t.Parallel()
+	url := startOneNode(t, "balancer")
+	setKeys(t, url, "/frontends/one", startHeaderHost(t))
+	const request = "GET / HTTP/1.0\r\nX-Forwarded-For: 192.0.2.1, 192.0.2.2\r\n\r\n"
+	for value, c := range map[string]struct{ header, fromProxy string }{
+		"X-Forwarded-For=10.0.0.0/8,127.0.0.8": {"", "[192.0.2.2]"},
+		"proxy-protocol=10.0.0.0/8,127.0.0.8":  {"PROXY TCP4 192.0.2.3 10.0.0.1 4000 80\r\n", "[192.0.2.3]"},
+	} {
+		pod := newBalancerPod(t, renderWith(t, "balancer", "balancer: {realIP: '"+value+"'}"), nodeService, url)
+		pod.start(t)
+		pod.await(t, "any.test/", "[127.0.0.1]")
+		if got := visit(t, "http://127.0.0.1:"+pod.ports[0], nil, "192.0.2.1"); got != "[127.0.0.1]" {
+			t.Errorf("with %s, a stranger is seen as %s", value, got)
+		}
+		proxy := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 8)}}
+		conn, err := proxy.DialContext(t.Context(), "tcp", "127.0.0.1:"+pod.ports[0])
+		noError(t, err)
+		_, err = io.WriteString(conn, c.header+request)
+		noError(t, err)
+		got, err := io.ReadAll(conn)
+		conn.Close()
+		if !strings.HasSuffix(string(got), c.fromProxy) {
+			t.Errorf("with %s, the proxy gets %q, %v", value, got, err)
 		}
 	}
 }

@@ -314,6 +314,8 @@ balancer:
   outlierDetection: null
   # -- CIDRs of a CDN or ingress in front. Hosts get its X-Forwarded-For, and no other client's. Empty trusts nobody with cluster.existingSecret, and otherwise everybody
   trustedProxies: []
+  # -- Which proxies pass on the visitor's address, as `registry join --real-ip`: proxy-protocol=NETWORKS, HEADER=NETWORKS or none. Hosts get only that address
+  realIP: ""
   # -- Which domains and services routes may publish, as in lbsync.yaml. A rule with from_hosts lets annotated Services create routes. Empty turns routes off
   routes:
     - {domains: ["*"], services: ["*"]}

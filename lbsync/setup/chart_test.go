@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"rollcall/internal/model/realip"
 	"rollcall/internal/model/route/haproxyrules"
 	"rollcall/lbsync/haproxy"
 	"rollcall/lbsync/internal/haproxycerts"
@@ -41,7 +42,7 @@ func TestChartHasTheLinesOfJoin(t *testing.T) {
 	// These keys depend on the machine. The last one is only for new set-ups, which a chart cannot tell from upgrades.
 	omitted := regexp.MustCompile(`(?m)^ *(endpoints:\n|state_dir:|check:|strict_probation:).*\n?`)
 	settings := omitted.ReplaceAllString(inPod("lbsync.yaml"), "")
-	want := chartHead + define("lbsync", settings) + frontendTemplates(t, frontend) + httpsTemplates()
+	want := chartHead + define("lbsync", settings) + frontendTemplates(t, frontend) + httpsTemplates() + realIPTemplates(t)
 	if os.Getenv("UPDATE_GOLDEN") != "" {
 		write(t, chartFile, want)
 	}
@@ -90,4 +91,21 @@ func httpsTemplates() string {
 	global := withoutComments(strings.Join(haproxycerts.GlobalLines(), "\n"))
 	frontend := strings.Replace(lines, "bind :443", "bind {{ . }}", 1)
 	return define("httpsGlobal", global) + define("https", frontend) + define("httpsMaps", maps...)
+}
+
+// realIPTemplates has the lines of --real-ip. They take the header and the networks as their argument.
+func realIPTemplates(t *testing.T) string {
+	t.Helper()
+	const network = "192.0.2.0/24"
+	aclLine := regexp.MustCompile(`(?m)^(acl .*)` + network + `$`)
+	lines := func(kind string) string {
+		source, err := realip.Parse(kind + "=" + network)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := withoutComments(strings.Join(source.HAProxyLines(), "\n"))
+		return aclLine.ReplaceAllString(text, "{{- range .networks }}\n${1}{{ trim . }}\n{{- end }}")
+	}
+	header := strings.ReplaceAll(lines("X-Header"), "X-Header", "{{ .header }}")
+	return define("ring", realip.RingSection) + define("proxyProtocol", lines("proxy-protocol")) + define("realIPHeader", header)
 }

@@ -32,8 +32,20 @@ acl rc_proxy var(sess.peer) -m ip {{ . }}
 {{- end }}
 http-request set-src req.hdr_ip(x-forwarded-for,-1) if rc_proxy
 {{ include "rollcall.joined.distrust" . }} unless rc_proxy
-{{- else if include "rollcall.secure" . -}}
+{{- else if or (include "rollcall.secure" .) .Values.balancer.realIP -}}
 {{ include "rollcall.joined.distrust" . }}
+{{- end -}}
+{{- end -}}
+
+{{/* The lines of "registry join --real-ip". They precede all other rules. */}}
+{{- define "rollcall.realIP" -}}
+{{- $parts := splitList "=" (.Values.balancer.realIP | default "none") -}}
+{{- $source := dict "header" (first $parts) "networks" (splitList "," (last $parts)) -}}
+{{- if eq $source.header "proxy-protocol" -}}
+{{ include "rollcall.joined.proxyProtocol" $source }}
+{{- else if ne $source.header "none" -}}
+{{- if .Values.balancer.trustedProxies }}{{ fail "balancer.realIP with a header replaces balancer.trustedProxies; remove one" }}{{ end -}}
+{{ include "rollcall.joined.realIPHeader" $source }}
 {{- end -}}
 {{- end -}}
 
@@ -51,12 +63,12 @@ default_backend {{ $default }}
 {{- define "rollcall.frontend" -}}
 {{- $secure := include "rollcall.secure" . -}}
 {{- $parts := dict
-  "binds" (printf "bind %s:%d\n%s" (include "rollcall.bindHost" .) (int .Values.balancer.ports.http) (include "rollcall.httpsRules" .))
+  "binds" (printf "bind %s:%d\n%s\n%s" (include "rollcall.bindHost" .) (int .Values.balancer.ports.http) (include "rollcall.realIP" .) (include "rollcall.httpsRules" .))
   "distrust" (include "rollcall.distrust" .)
   "forward" (include "rollcall.joined.forward" .)
   "names" "" "lookups" "" "choices" ""
   "backends" (include "rollcall.backendRules" .) -}}
-{{- if or .Values.balancer.trustedProxies (not $secure) -}}
+{{- if or .Values.balancer.trustedProxies (not (or $secure .Values.balancer.realIP)) -}}
   {{- $_ := set $parts "forward" (print $parts.forward " if-none") -}}
 {{- end -}}
 {{- if include "rollcall.routed" . -}}
@@ -98,6 +110,10 @@ defaults
     timeout http-keep-alive 10s
     {{ (include "rollcall.joined.lbsync" . | fromYaml).services.others.extra.haproxy }}
 
+{{ if hasPrefix "proxy-protocol=" (.Values.balancer.realIP | default "") -}}
+{{ include "rollcall.joined.ring" . }}
+
+{{ end -}}
 {{ include "rollcall.frontend" . }}
 {{- if include "rollcall.routed" . }}
 

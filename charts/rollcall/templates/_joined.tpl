@@ -108,3 +108,26 @@ http-response del-header Content-Length if { ssl_fc } { status 204 }
 /run/rollcall/https/challenges.map
 /run/rollcall/https/redirects.map
 {{- end -}}
+
+{{- define "rollcall.joined.ring" -}}
+ring rollcall.log
+    size 32768
+{{- end -}}
+
+{{- define "rollcall.joined.proxyProtocol" -}}
+{{- range .networks }}
+acl rc_front src {{ trim . }}
+{{- end }}
+tcp-request connection expect-proxy layer4 if rc_front
+log ring@rollcall.log len 200 local0
+{{- end -}}
+
+{{- define "rollcall.joined.realIPHeader" -}}
+{{- range .networks }}
+acl rc_front var(sess.rc_peer) -m ip {{ trim . }}
+{{- end }}
+tcp-request session set-var(sess.rc_peer) src
+http-request set-src var(sess.rc_peer) if rc_front
+http-request set-src req.hdr_ip({{ .header }},-1) if rc_front
+http-request del-header {{ .header }} unless rc_front
+{{- end -}}

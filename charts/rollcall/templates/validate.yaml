@@ -7,6 +7,9 @@
 {{- if and $cluster.address (not $secure) }}
 {{- fail "cluster.address requires cluster.existingSecret, because machines can join only a cluster with a CA; see docs/kubernetes.md" }}
 {{- end }}
+{{- if and .Values.balancer.realIP .Values.balancer.haproxyConfig }}
+{{- fail "balancer.realIP has no effect with balancer.haproxyConfig; add the lines in docs/lbsync.md#the-visitors-address to that" }}
+{{- end }}
 {{- if and $secure .Values.tls.enabled }}
 {{- fail "cluster.existingSecret turns on TLS with the cluster's own CA; remove tls.enabled" }}
 {{- end }}
