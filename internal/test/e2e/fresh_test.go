@@ -114,38 +114,6 @@ func TestVisitorsAddress(t *testing.T) {
 	}
 }
 
-// With the manual's lines, only a CDN can name the visitor, in each request of a connection.
-func TestVisitorsAddressBehindCDN(t *testing.T) {
-	runsLight(t)
-	hosts := startHostGroup(t)
-	s := startSite(t, testsite.Options{})
-	b := s.joinBalancer(t, withHAProxy)
-	blocks := fenced(t, "lbsync.md", "haproxy")
-	must(t, b.Write("cdn.txt", "127.0.1.8/31\n"))
-	added := strings.ReplaceAll(blocks[1], "/etc/haproxy/cdn.txt", b.Path("cdn.txt"))
-	must(t, b.Edit(b.Frontend, blocks[0], added+"\n"+blocks[0]))
-	port := hosts.serveAt(t, s, b)
-	hosts.set(func(w http.ResponseWriter, r *http.Request) { w.Header()["Seen"] = r.Header["X-Forwarded-For"] }, works)
-	for sender, want := range map[int][]string{7: {"127.0.1.7", "127.0.1.7"}, 8: {"192.0.2.1", "2001:db8::2"}} {
-		client := newClient(sender)
-		client.Transport.(*http.Transport).DisableKeepAlives = false
-		var got []string
-		for _, visitor := range []string{"192.0.2.1", "2001:db8::2"} {
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+port, http.NoBody)
-			must(t, err)
-			req.Header.Set("X-Forwarded-For", "192.0.2.99, "+visitor)
-			resp, err := client.Do(req)
-			must(t, err)
-			resp.Body.Close()
-			got = append(got, resp.Header["Seen"]...)
-		}
-		client.CloseIdleConnections()
-		if !slices.Equal(got, want) {
-			t.Errorf("hosts saw %v, want %v", got, want)
-		}
-	}
-}
-
 // An acceptQueue is that of a host, and can become short. While that is full, the kernel ignores new connections, as a dead machine does.
 type acceptQueue struct {
 	*net.TCPListener

@@ -138,6 +138,7 @@ var groups = []struct {
 	{simMutants, simTests},
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},
+	{realIPMutants, realIPTests},
 	{deployerMutants, deployerTests},
 	{remarkMutants, remarkTests},
 	{successorMutants, successorTests},
