@@ -3,10 +3,12 @@ package lbsync
 import (
 	"context"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"slices"
 	"sync"
 
+	"rollcall/internal/model/pool"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/setting"
@@ -27,6 +29,8 @@ type feeds struct {
 	// isLazy is true beside a target. Then the router waits for Traefik, so that it costs nothing and confirms no wait where nobody uses it.
 	isLazy bool
 	saver  *poolSaver // nil if there is nothing to save
+	// isShared is true if other machines may read the feeds.
+	isShared bool
 
 	settings *feedsettings.Settings
 }
@@ -34,6 +38,8 @@ type feeds struct {
 // newFeeds is called when the targets have their routers.
 func (s *Syncer) newFeeds(cfg *config.Config, o Options) (f feeds) {
 	f.settings = feedsettings.New(s.name, s.follower.Settings, cfg, len(s.targets) == 0)
+	host, _, _ := net.SplitHostPort(cfg.Listen) // Without a port there are no feeds.
+	f.isShared = host != "localhost" && !net.ParseIP(host).IsLoopback()
 	if cfg.Listen == "" || len(s.targets) > 0 && s.follower.Routes == nil {
 		return f
 	}
@@ -69,6 +75,17 @@ func (s *Syncer) servicesWithoutTarget() []*follow.Service {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(s.follower.All()), func(svc *follow.Service) bool { return taken[svc.Name] })
+}
+
+// reachable returns the pools without this machine's hosts on loopback, if a reader might look for them on the loopback of another one.
+func (f feeds) reachable(pools []pool.Pool) []pool.Pool {
+	isOnLoopback := func(s pool.Server) bool { return s.Loopback.IsValid() }
+	for i, p := range pools {
+		if f.isShared && slices.ContainsFunc(p.Servers, isOnLoopback) {
+			pools[i].Servers = slices.DeleteFunc(slices.Clone(p.Servers), isOnLoopback)
+		}
+	}
+	return pools
 }
 
 // setServices may be called while the feeds run.

@@ -328,7 +328,8 @@ func (s *Syncer) Release(service string) (int, error) {
 func (s *Syncer) Pools() (pools []pool.Pool, known bool) {
 	s.feeds.outlet.NoteReader()
 	s.feeds.settings.NoteReader()
-	return s.pools()
+	pools, known = s.pools()
+	return s.feeds.reachable(pools), known
 }
 
 func (s *Syncer) pools() (pools []pool.Pool, known bool) {

@@ -94,7 +94,8 @@ func (s *Service) observe(ctx context.Context) {
 	}
 	r := pool.Parser{
 		Port: s.conf.Port, HostNames: s.conf.HostNames, Resolve: s.names.Lookup,
-		Own: func(addr netip.AddrPort) bool { return avoid.has(addr, s.conf.RegistryNodes) },
+		Own:     func(addr netip.AddrPort) bool { return avoid.has(addr, s.conf.RegistryNodes) },
+		IsLocal: func(server pool.Server) bool { return s.isLocal(server, avoid.own, present) },
 		Drained: func(key, instanceID string) (state pool.State, ordered bool) {
 			if m, is := markOf(key, instanceID); is {
 				return m.State(), m.IsOrder()
@@ -291,6 +292,9 @@ func (s *Service) noteRejectionsLocked(rejected []pool.Rejection) {
 		if !known {
 			since = time.Now()
 			s.rejectCounts[r.Reason]++
+			if r.Reason == pool.ReasonLoopback { // Until a report names it, the host seems to be missing here.
+				wake(s.poolWatchers)
+			}
 			if logged++; logged <= maxLoggedRejections {
 				s.log.Warn("entry rejected", "key", text.Shorten(r.Key), "reason", string(r.Reason), "help", r.Reason.Help())
 			} else {

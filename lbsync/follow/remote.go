@@ -28,6 +28,7 @@ func newServiceWithRemote(name string, cfg *config.Config, o Options) (*Service,
 	conf := cfg.Services[name]
 	s := newService(name, conf, o)
 	s.isPlaceholder = isPlaceholder(name, cfg)
+	s.agentDir = agentDir(cfg)
 	if conf.Remote == nil {
 		return s, nil
 	}

@@ -50,6 +50,7 @@ type Service struct {
 	*serviceState
 
 	isPlaceholder bool
+	agentDir      string // has the files of this machine's agent; empty for a second site
 }
 
 // A serviceState is what a service has learnt. The service of the next configuration takes it over.

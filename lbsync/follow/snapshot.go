@@ -18,7 +18,8 @@ type Snapshot struct {
 	// Known is true if the pool may be used: the registry has answered, or it does not answer and an earlier run has
 	// saved a pool.
 	Known bool
-	// MayBeEmpty is true if the operator permits a pool without servers, or if its last ones have left for good or are drained.
+	// MayBeEmpty is true if the operator permits a pool without servers, or if its last ones have left for good, are drained, or
+	// listen on the loopback of other machines.
 	MayBeEmpty bool
 	// LastChange is the number of the latest change in the pool, Index the registry's index of the listing or change
 	// that the pool was made from. While the history is read for missing hosts, Index is from before they went.
@@ -49,10 +50,11 @@ func (s *Service) Snapshot() Snapshot {
 func (s *Service) ownSnapshot() Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	isEmptyOnPurpose := s.conf.OnEmpty == guard.OnEmptyEmpty || len(s.seenMarks) > 0 || s.excludesHostsLocked()
 	return Snapshot{
 		Pool:       s.pool, // Replaced as a whole.
 		Known:      s.poolFromRegistry || s.usesSavedPool && s.contact.failures > 0,
-		MayBeEmpty: (s.conf.OnEmpty == guard.OnEmptyEmpty || len(s.seenMarks) > 0) && s.poolFromRegistry || s.hadServers,
+		MayBeEmpty: isEmptyOnPurpose && s.poolFromRegistry || s.hadServers,
 		LastChange: s.stamps.inPool,
 		Index:      s.poolIndex,
 		Refs:       s.refs,

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -36,7 +37,17 @@ func parseJSON(value string, defaultPort uint16) (Server, error) {
 	}
 	s.Tags = fields.tags()
 	s.Ended = s.State != Up && string(fields["ended"]) == "true"
+	s.Loopback = fields.loopback()
 	return s, nil
+}
+
+// loopback returns the field of that name. It ignores any other content than the two addresses, as it would in an unknown field.
+func (o object) loopback() netip.Addr {
+	address, _ := o.text("loopback")
+	if address != "127.0.0.1" && address != "::1" {
+		return netip.Addr{}
+	}
+	return netip.MustParseAddr(address)
 }
 
 // An object is a JSON object with its values not yet decoded.

@@ -48,6 +48,9 @@ type Parser struct {
 	Resolve   func(host string) (ip netip.Addr, ok bool)
 	// Own tells that a balancer, lbsync or the registry listens at an address, so that it is no host's. nil knows of none.
 	Own func(netip.AddrPort) bool
+	// IsLocal reports whether a server with a Loopback is on this machine. It then gets that address; any other is rejected.
+	// nil knows of none.
+	IsLocal func(Server) bool
 	// Drained returns the state that the host of a key gets, or the machine with the instance id of its value, whatever the value says;
 	// empty for none. It is ordered if an operator has decided so. nil knows of none.
 	Drained func(key, instanceID string) (state State, ordered bool)
@@ -101,9 +104,13 @@ func (r Parser) parse(e Entry) (s Server, err error) {
 		}
 		s.Addr = netip.AddrPortFrom(ip, s.Addr.Port())
 	}
-	if r.Own != nil && r.Own(s.Addr) {
+	if s.Loopback.IsValid() && (r.IsLocal == nil || !r.IsLocal(s)) {
+		return Server{}, reject(ReasonLoopback)
+	}
+	if r.Own != nil && (r.Own(s.Addr) || s.Loopback.IsValid() && r.Own(s.ListenAddr())) {
 		return Server{}, reject(ReasonOwn)
 	}
+	s.Addr = s.ListenAddr()
 	return s, nil
 }
 

@@ -38,6 +38,8 @@ const (
 	ReasonHost Reason = "unresolvable_host"
 	// ReasonOwn is an address of which [Parser].Own says that no host can have it.
 	ReasonOwn Reason = "own_address"
+	// ReasonLoopback is a server that listens only on the loopback of another machine.
+	ReasonLoopback Reason = "loopback_only"
 	// ReasonDuplicate is an address and port that another entry has, too, and that entry counts.
 	ReasonDuplicate Reason = "duplicate_address"
 	// ReasonFull is an entry for which a pool has no room.
@@ -50,7 +52,7 @@ const (
 func Reasons() []Reason {
 	return []Reason{
 		ReasonKey, ReasonEmpty, ReasonTooLong, ReasonSyntax, ReasonSeveral, ReasonURL, ReasonJSON, ReasonField,
-		ReasonPort, ReasonNoPort, ReasonAddress, ReasonHostName, ReasonHost, ReasonOwn, ReasonDuplicate,
+		ReasonPort, ReasonNoPort, ReasonAddress, ReasonHostName, ReasonHost, ReasonOwn, ReasonLoopback, ReasonDuplicate,
 		ReasonFull, ReasonRefused,
 	}
 }
@@ -84,6 +86,9 @@ func (r Reason) Help() string {
 	case ReasonOwn:
 		return "a local load balancer, lbsync or the registry listens on this address: write the address of the host's own service; " +
 			"to load-balance the registry nodes, set registry_nodes: true for the service in lbsync.yaml"
+	case ReasonLoopback:
+		return "the application listens on loopback only, so only a load balancer on its own machine can reach it: " +
+			"make it listen on the machine's address, and repeat \"registry join\" there"
 	case ReasonDuplicate:
 		return "another entry has this address: remove one of them"
 	case ReasonFull:

@@ -58,6 +58,16 @@ type Server struct {
 	Tags Tags
 	// Ended is true for a server whose container, pod or machine has ended. Another one may have the address now. Its State is not Up.
 	Ended bool
+	// Loopback is 127.0.0.1 or ::1 if the server listens only there, and otherwise zero. The IP address of its entry then names its machine.
+	Loopback netip.Addr
+}
+
+// ListenAddr returns where the server accepts connections on its own machine.
+func (s Server) ListenAddr() netip.AddrPort {
+	if s.Loopback.IsValid() {
+		return netip.AddrPortFrom(s.Loopback, s.Addr.Port())
+	}
+	return s.Addr
 }
 
 // Name is the server's name in a balancer's file. It is a function of the address alone and different for different
@@ -81,6 +91,7 @@ func (s Server) Value() string {
 	}
 	text, err := json.Marshal(valueForm{
 		addr, s.Addr.Port(), s.Weight, state, s.Backup, s.MaxConn, int(s.SlowStart / time.Second), s.Zone, s.InstanceID, s.Tags.Map(), s.Ended,
+		s.Loopback,
 	})
 	if err != nil {
 		panic("lbsync: failed to encode server: " + err.Error())
@@ -101,6 +112,7 @@ type valueForm struct {
 	InstanceID string            `json:"instance_id,omitempty"`
 	Tags       map[string]string `json:"tags,omitempty"`
 	Ended      bool              `json:"ended,omitempty"`
+	Loopback   netip.Addr        `json:"loopback,omitzero"`
 }
 
 // Compare orders servers by address and port.
