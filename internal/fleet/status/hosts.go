@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/healthcheck"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
 	"rollcall/internal/model/traffic"
 )
 
@@ -21,7 +21,7 @@ const followTime = 2 * time.Second
 func IsFollowed(s *snapshot.Service, h *hoststate.Summary, now time.Time) bool {
 	wanted := 0
 	if h.State == hoststate.WordUp {
-		wanted = s.Count((*hoststate.Balancer).Runs)
+		wanted = s.Count(func(b *hoststate.Balancer) bool { return b.Runs() && !b.Excludes(h.Name) })
 	}
 	return s.Serving(h.Name) == wanted || now.Sub(h.Since) < followTime
 }
@@ -59,11 +59,10 @@ func Fault(s *snapshot.Service, h *hoststate.Summary, now time.Time) string {
 
 // failsRequests reports whether a load balancer that serves a host has found it failing, while none says that of the whole service.
 func failsRequests(s *snapshot.Service, h *hoststate.Summary) bool {
-	addr, err := netip.ParseAddrPort(h.Addr)
 	found := func(b *hoststate.Balancer) bool {
-		return b.IsCounted() && b.Traffic.Hosts[addr].Failing && b.Has(h.Name)
+		return b.IsCounted() && b.Traffic.Hosts[b.AddressOf(h)].Failing && b.Has(h.Name)
 	}
-	return err == nil && s.Count(found) > 0 && s.CountVerdicts(traffic.Failing, traffic.Hanging) == 0
+	return s.Count(found) > 0 && s.CountVerdicts(traffic.Failing, traffic.Hanging) == 0
 }
 
 // hostProblems names the hosts that do not work, those with the same fault together. In a service that nothing leads to, only an entry that
@@ -173,6 +172,8 @@ func hostAction(h *hoststate.Summary, fault, key string) string {
 	case h.IsSilent:
 		const action = `Check the host with "registry why %[1]s", or add another. If it is retired, run "registry drain %[1]s --for 24h".`
 		return fmt.Sprintf(action, key)
+	case h.Rejection == pool.ReasonLoopback:
+		return "Do that, or join its machine as a load balancer too. See docs/hosts.md#one-machine-with-all-roles."
 	case h.State == hoststate.WordRejected:
 		return fmt.Sprintf(`Correct the registration, or run "registry rm %s".`, key)
 	case h.IsHung:
@@ -205,7 +206,8 @@ func (l *routeList) differences(s *snapshot.Service, now time.Time) (all []Probl
 			isWanted bool
 		}{{" does not serve ", true}, {" still serves ", false}} {
 			hosts := slices.DeleteFunc(slices.Clone(disputed), func(h *hoststate.Summary) bool {
-				return b.Stopped || (h.State == hoststate.WordUp) != verb.isWanted || b.Has(h.Name) == verb.isWanted
+				isOutOfReach := verb.isWanted && b.Excludes(h.Name)
+				return b.Stopped || isOutOfReach || (h.State == hoststate.WordUp) != verb.isWanted || b.Has(h.Name) == verb.isWanted
 			})
 			isExcused := isStarting && verb.isWanted
 			if len(hosts) > 0 && !isExcused {

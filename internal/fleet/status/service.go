@@ -101,7 +101,7 @@ func (j serviceJudge) problems() (all []Problem) {
 	if isUnused {
 		all = append(all, j.unmatched()...)
 	} else {
-		all = slices.Concat(all, j.outages(), j.overload(), j.stalledDeploys())
+		all = slices.Concat(all, j.outages(), j.outOfReach(), j.overload(), j.stalledDeploys())
 	}
 	return slices.Concat(all, j.hostProblems(isUnused), j.status.routes.differences(j.Service, j.now))
 }

@@ -67,6 +67,8 @@ type Host struct {
 	// By the ids of balancers: their latest answers that were worth a line, and whether they have had the host.
 	answers map[string]Answer
 	listed  map[string]bool
+	// excluding is that of the observations.
+	excluding map[string]bool
 	// holders are the labels of the balancers that have held the host under another prefix.
 	holders map[string]bool
 	// began is the time of the first check. away is true while the registry does not answer, and back is when it did again.
@@ -85,6 +87,7 @@ func ForHost(src snapshot.Source, o Options) (*Host, error) {
 		condition: condition{key: path.Clean("/" + o.Key), goal: o.Goal, min: o.Min}, src: src, progress: cmp.Or(o.Progress, io.Discard),
 		valueIsUnique: o.ValueIsUnique, ownMarks: o.OwnMarks, total: o.Total, checks: o.Checks,
 		census: Census{}, answers: map[string]Answer{}, listed: map[string]bool{}, holders: map[string]bool{},
+		excluding: map[string]bool{},
 	}
 	if len(snapshot.Above(w.condition.key)) == 0 {
 		return nil, fmt.Errorf("%s: not a key in a directory", o.Key)
@@ -216,6 +219,12 @@ func (w *Host) read(ctx context.Context) (s observation, err error) {
 	}
 	w.addrs = w.condition.addresses(s, w.addrs)
 	s.addrs = w.addrs
+	for i := range s.Balancers {
+		if b := &s.Balancers[i]; b.Excludes(w.condition.name(b)) {
+			w.excluding[idOf(b)] = true
+		}
+	}
+	s.excluding = w.excluding
 	s.holders = w.askHolders(s)
 	s.successors, err = w.readSuccessors(ctx, s)
 	return s, err
@@ -248,6 +257,9 @@ func (w *Host) readSuccessors(ctx context.Context, s observation) (map[netip.Add
 	}
 	for _, b := range s.Balancers {
 		for _, h := range b.Hosts {
+			if s.excluding[idOf(&b)] && h.Addr.Addr().IsLoopback() {
+				continue
+			}
 			if !h.Serves() || h.Key == reports.Unknown || !slices.Contains(s.addrs, h.Addr) {
 				continue
 			}

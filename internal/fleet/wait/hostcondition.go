@@ -28,6 +28,8 @@ type observation struct {
 	addrs []netip.AddrPort
 	// successors are the keys of other entries that have taken over an address of the host.
 	successors map[netip.AddrPort]string
+	// excluding has the ids of the balancers that have excluded the host during the wait.
+	excluding map[string]bool
 	// holders are the answers of the balancers that hold or held the host under another prefix.
 	holders []Answer
 	// question is the id of the one that was asked since the entry became what it is; empty for none.
@@ -40,6 +42,7 @@ func (c condition) name(b *hoststate.Balancer) string { return strings.TrimPrefi
 // host returns the host as a balancer has to know it.
 func (c condition) host(s observation, b *hoststate.Balancer) hoststate.Host {
 	h := hoststate.Host{Key: c.name(b), Addrs: s.addrs, Successors: s.successors, Mark: s.Mark.ID, Question: s.question}
+	h.IsElsewhere = s.excluding[idOf(b)]
 	if s.Exists {
 		h.Hash = reports.ValueHash(s.Value)
 	}
@@ -49,6 +52,10 @@ func (c condition) host(s observation, b *hoststate.Balancer) hoststate.Host {
 // check returns the answer of one balancer, and the reason for it.
 func (c condition) check(s observation, b *hoststate.Balancer) (Answer, hoststate.Reason) {
 	v, isMet := b.Meets(c.host(s, b), c.goal)
+	if v.Reason == hoststate.OutOfReach && !c.goal.IsDeparture() {
+		server, _ := hoststate.Parse(s.Value)      // An invalid value has no loopback.
+		isMet = isMet && server.Loopback.IsValid() // The report may be about a previous value.
+	}
 	a := answerOf(Identity{b.Balancer(), b.Label, b.Prefix}, v, isMet)
 	if c.goal.IsDeparture() && v.Reason == hoststate.Serves {
 		a.Text = "still " + a.Text
@@ -98,6 +105,8 @@ func (c condition) missing(s observation) string {
 		return fmt.Sprintf("%d of %d load balancers report", count, c.min)
 	case !gone && !slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool { return !b.Stopped }):
 		return "no load balancer is running"
+	case !gone && !slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool { return !b.Stopped && !b.Excludes(c.name(&b)) }):
+		return "it listens on loopback only, and no load balancer runs on its machine"
 	}
 	return ""
 }

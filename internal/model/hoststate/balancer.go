@@ -24,6 +24,8 @@ type Host struct {
 	Successors map[netip.AddrPort]string
 	// Mark is the id of the host's drain mark, and Question that of a wait. A balancer confirms a change by naming them. They may be empty.
 	Mark, Question string
+	// IsElsewhere is true if an earlier report [Balancer.Excludes] the host. The present one does not tell that once the entry is gone.
+	IsElsewhere bool
 }
 
 // A Balancer is the load balancer of one service, as far as the registry knows it.
@@ -159,6 +161,8 @@ func (b *Balancer) Of(h Host) Verdict {
 		v = Verdict{Reason: Stopped, Detail: b.Program()}
 	case (v.Reason == Absent || v.Reason == Idle) && slices.Contains(b.Dead, h.Key):
 		v.Reason = Dead
+	case v.Reason == Absent && b.Excludes(h.Key):
+		v.Reason = OutOfReach
 	}
 	return v
 }
@@ -173,7 +177,11 @@ func (b *Balancer) At(addr netip.AddrPort) Verdict {
 // linesOf returns the lines with the host's key, and then the others with one of its addresses.
 func (b *Balancer) linesOf(h Host) []reports.Host {
 	lines := slices.Clip(b.byKey[h.Key])
-	for _, addr := range b.AppendAddresses(slices.Clip(h.Addrs), h.Key) {
+	addrs := slices.Clip(h.Addrs)
+	if h.IsElsewhere || b.Excludes(h.Key) { // This load balancer's loopback has other hosts.
+		addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.AddrPort) bool { return addr.Addr().IsLoopback() })
+	}
+	for _, addr := range b.AppendAddresses(addrs, h.Key) {
 		for _, line := range b.byAddr[addr] {
 			if line.Key != h.Key {
 				lines = append(lines, line)

@@ -33,6 +33,8 @@ func (b *Balancer) Meets(h Host, g Goal) (v Verdict, met bool) {
 		met = v.SafeToStop() || g == GoneOrLast && v.Reason == FailsOpen
 	case b.Stopped: // Nobody waits for its start.
 		v, met = Verdict{Reason: Stopped, Detail: b.Program()}, true
+	case v.Reason == OutOfReach: // It never will.
+		met = true
 	case g == Applied:
 		if met = v.InService() || (v == Verdict{Reason: FailsOpen}); v.Reason == Unchecked { // That is so after each reload.
 			v.Reason = Serves

@@ -53,6 +53,8 @@ type Summary struct {
 	IsSilent bool
 	// IsDrained is true if an operator has drained it, or its machine leaves.
 	IsDrained bool
+	// IsLoopback is true if it listens only on the loopback of the machine at Addr.
+	IsLoopback bool
 }
 
 // Summarize returns the hosts of the service at a time, sorted by name.
@@ -120,6 +122,7 @@ func (h *Summary) addEntry(e Entry) {
 		h.reject(rejected.Reason)
 		return
 	}
+	h.IsLoopback = s.Loopback.IsValid()
 	if h.State, h.Weight, h.Zone = string(s.State), s.Weight, s.Zone; s.State == pool.Down {
 		h.Check = FailedCheck(e.Value)
 	}
@@ -164,6 +167,9 @@ func (h *Summary) addBalancers(all []Balancer) {
 		}
 		failsOpen = failsOpen || v == Verdict{Reason: FailsOpen}
 		h.addFailure(b, v)
+	}
+	if rejection == pool.ReasonLoopback && slices.ContainsFunc(all, func(b Balancer) bool { return !b.Excludes(h.Name) }) {
+		rejection = "" // The one on its machine may be silent.
 	}
 	switch {
 	case h.State == WordGone && isServed:

@@ -77,12 +77,11 @@ func (s *Service) Traffic() (sum Traffic) {
 
 // TrafficOf returns that of a host. It has no figures if some balancer had no room for the host's: a part would pass for the whole.
 func (s *Service) TrafficOf(h *Summary) (sum Traffic) {
-	addr, isKnown := h.countedAddress()
-	if !isKnown {
+	if _, isKnown := h.countedAddress(); !isKnown {
 		return Traffic{}
 	}
 	for b := range s.Reporting {
-		switch one, listed := b.Traffic.Hosts[addr]; {
+		switch one, listed := b.Traffic.Hosts[b.AddressOf(h)]; {
 		case !b.IsCounted():
 		case !listed && b.Traffic.Partial:
 			return Traffic{}
@@ -95,10 +94,10 @@ func (s *Service) TrafficOf(h *Summary) (sum Traffic) {
 
 // FailedCheckOf returns why a host has failed the health check of some balancer; empty for unknown.
 func (s *Service) FailedCheckOf(h *Summary) (check string) {
-	addr, isKnown := h.countedAddress()
+	_, isKnown := h.countedAddress()
 	for b := range s.Reporting {
 		if isKnown && b.IsCounted() {
-			check = max(check, b.Traffic.Hosts[addr].Check)
+			check = max(check, b.Traffic.Hosts[b.AddressOf(h)].Check)
 		}
 	}
 	return check
@@ -113,9 +112,10 @@ func (h *Summary) countedAddress() (addr netip.AddrPort, isKnown bool) {
 // hangs reports whether some load balancer takes a host with a failed check for hung. One without visitors sees no answers, so any
 // other one overrules it.
 func (h *Summary) hangs(all []Balancer, check healthcheck.Failure) bool {
-	addr, _ := h.countedAddress()
-	isDisputed := slices.ContainsFunc(all, func(b Balancer) bool { return b.Runs() && b.Traffic.Hosts[addr].Progress == traffic.Pausing })
+	isDisputed := slices.ContainsFunc(all, func(b Balancer) bool {
+		return b.Runs() && b.Traffic.Hosts[b.AddressOf(h)].Progress == traffic.Pausing
+	})
 	return slices.ContainsFunc(all, func(b Balancer) bool {
-		return b.Runs() && b.Traffic.Hangs(addr, check) && (b.Traffic.Requests > 0 || !isDisputed)
+		return b.Runs() && b.Traffic.Hangs(b.AddressOf(h), check) && (b.Traffic.Requests > 0 || !isDisputed)
 	})
 }

@@ -67,10 +67,11 @@ const (
 	Sessions   Reason = "sessions"
 	StaleValue Reason = "stale_value"
 
-	Idle      Reason = "idle"
-	Absent    Reason = "absent"
-	Succeeded Reason = "succeeded"
-	Stopped   Reason = "stopped"
+	Idle       Reason = "idle"
+	Absent     Reason = "absent"
+	Succeeded  Reason = "succeeded"
+	Stopped    Reason = "stopped"
+	OutOfReach Reason = "out_of_reach"
 
 	Silent      Reason = "silent"
 	Unanswered  Reason = "unanswered"
@@ -107,10 +108,11 @@ var reasons = map[Reason]struct {
 	Sessions:   {Draining, "still {}"},
 	StaleValue: {Draining, "has not applied the latest value yet"},
 
-	Idle:      {None, "has no session with it"},
-	Absent:    {None, "does not have it"},
-	Succeeded: {None, "serves its address for {}"},
-	Stopped:   {None, "sends it no requests, because {} is not running"},
+	Idle:       {None, "has no session with it"},
+	Absent:     {None, "does not have it"},
+	Succeeded:  {None, "serves its address for {}"},
+	Stopped:    {None, "sends it no requests, because {} is not running"},
+	OutOfReach: {None, "cannot reach it, because it listens only on the loopback of another machine"},
 
 	Silent:      {Unknown, `its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget {}"`},
 	Unanswered:  {Unknown, "its lbsync has not confirmed this change"},

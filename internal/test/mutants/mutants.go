@@ -139,6 +139,7 @@ var groups = []struct {
 	{routeMutants, routeTests},
 	{fastCheckMutants, fastCheckTests},
 	{realIPMutants, realIPTests},
+	{loopbackMutants, loopbackTests},
 	{deployerMutants, deployerTests},
 	{remarkMutants, remarkTests},
 	{successorMutants, successorTests},
