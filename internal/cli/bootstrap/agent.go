@@ -29,7 +29,11 @@ type agentRole struct {
 	isShared bool       // whether it reaches the nodes at a shared URL
 	// upBy is when the wait for the entries ends; zero before it begins.
 	upBy time.Time
+	// isOutdated, unless nil, reports whether the entry's settings no longer fit its application. That ends the wait with [errOutdated].
+	isOutdated func() bool
 }
+
+var errOutdated = errors.New("the application listens at another address")
 
 func (a *agentRole) prepare(_ context.Context, view *enroll.Answer) error { //nolint:unparam // It implements role.
 	a.seenAt = view.From
@@ -94,12 +98,13 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 	}
 	a.upBy = cmp.Or(a.upBy, time.Now().Add(a.opts.EntryWait))
 	var address netip.AddrPort
-	var isTold, isWarm bool
+	var isTold, isWarm, isOutdated bool
 	err = await(ctx, time.Until(a.upBy), func() (err error) {
 		advice.forget()
 		address, err = s.Verify(ctx)
 		isWarm = errors.Is(err, agent.ErrNoEntry) && a.waitsInWarmPool(ctx, address)
-		if isWarm {
+		isOutdated = a.isOutdated != nil && a.isOutdated()
+		if isWarm || isOutdated {
 			return nil
 		}
 		if err != nil && !errors.Is(err, agent.ErrNoEntry) && !isTold {
@@ -109,6 +114,8 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 		return cmp.Or(a.checkRunning(ctx, a.service()), err)
 	})
 	switch {
+	case isOutdated:
+		return errOutdated
 	case isWarm:
 		a.say("%s passes its check. It gets traffic once this machine leaves the warm pool.", s.Key)
 		a.warnOfCheck(s.Key, advice)

@@ -198,6 +198,7 @@ func (b *balancerRole) start(ctx context.Context) error {
 	if b.plan.HasRoutes {
 		b.say("To publish another service, run on a node: %s", setup.RouteExample)
 	}
+	b.warnOfLoopbackHosts(ctx, c)
 	return b.awaitHTTPS(ctx, c)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"regexp"
 	"slices"
@@ -29,29 +30,55 @@ type hostRole struct {
 	// corrected is the service's file with the flags of this run, if an earlier run had others.
 	corrected string
 	adviser   *adviser
+	// loopback is where the application listens, if that is only there. wasLoopback is true if the file of an earlier run says so.
+	loopback    netip.Addr
+	wasLoopback bool
 }
 
 func (h *hostRole) file() string { return h.etc("register.d/" + h.opts.Service + ".yaml") }
 
+// presentFile returns the settings of an earlier run. A missing or invalid file has none.
+func (h *hostRole) presentFile() serviceFile {
+	content, _ := smallfile.Read(h.file())
+	f, _ := parseServiceFile(string(content))
+	return f
+}
+
 func (h *hostRole) check(ctx context.Context) error {
+	service, err := h.plan(ctx)
+	if err != nil || h.NoStart {
+		return err
+	}
+	return h.checkService(ctx, service)
+}
+
+// plan makes the service's settings of the flags, and corrects the file of an earlier run in memory.
+func (h *hostRole) plan(ctx context.Context) (*agent.Service, error) {
 	if h.opts.Service == "" || h.opts.Port == 0 {
-		return errors.New("a host needs --service and --port, such as --service web --port 8080, or --docker")
+		return nil, errors.New("a host needs --service and --port, such as --service web --port 8080, or --docker")
 	}
 	if err := enroll.CheckService(h.opts.Service); err != nil {
-		return err
+		return nil, err
 	}
 	port := strconv.Itoa(int(h.opts.Port))
 	s := agent.Defaults()
 	s.Endpoints, s.Key, s.Value, s.Check.Target = h.nodes, string(enroll.EntryKey(h.opts.Service, h.Name)), "{ip}:"+port, h.opts.Check
+	s.Interface = h.presentFile().Interface
+	h.chooseLoopback(ctx, s)
+	local := "127.0.0.1:" + port
+	if h.loopback.IsValid() {
+		local = netip.AddrPortFrom(h.loopback, h.opts.Port).String()
+		s.Value = fmt.Sprintf(`{"addr": %q, "loopback": %q}`, s.Value, h.loopback)
+	}
 	switch {
 	case s.Check.Target == "":
-		s.Check.Target = "tcp://127.0.0.1:" + port
+		s.Check.Target = "tcp://" + local
 	case isURLPath(s.Check.Target):
-		s.Check.Target = "http://127.0.0.1:" + port + s.Check.Target
+		s.Check.Target = "http://" + local + s.Check.Target
 	}
 	s.Routes = h.opts.RouteNames
 	if err := h.completeRequest(ctx, &s.Check); err != nil {
-		return err
+		return nil, err
 	}
 	h.adviser = flagRemedies.observe(&s.Check)
 	h.adviser.takesURL = s.Check.Target == h.opts.Check
@@ -60,10 +87,7 @@ func (h *hostRole) check(ctx context.Context) error {
 	if err == nil {
 		err = h.correctFile()
 	}
-	if err != nil || h.NoStart {
-		return err
-	}
-	return h.checkService(ctx, service)
+	return service, err
 }
 
 // completeRequest gives a check the headers of the service's file, changed by the flags. Only a new HTTP check gets [forwardedHTTPS]:
@@ -112,6 +136,8 @@ func (h *hostRole) checkService(ctx context.Context, s *agent.Service) error {
 		return fmt.Errorf("--check: %w; an HTTP path begins with a slash, such as /health", err)
 	case errors.Is(err, agent.ErrLoopbackOnly):
 		return fmt.Errorf("%w; make it listen there, and repeat this command", err)
+	case h.loopback.IsValid() && !h.mayBecomeBalancer():
+		return h.loopbackAdvice(ctx)
 	case h.corrected == "":
 		return nil
 	}
@@ -123,12 +149,13 @@ func (h *hostRole) checkService(ctx context.Context, s *agent.Service) error {
 
 // tryCorrected checks the service as the agent will: with the operator's settings, and under systemd without root.
 func (h *hostRole) tryCorrected(ctx context.Context) error {
-	added, err := parseServiceFile(h.corrected)
-	if err != nil {
+	if _, err := parseServiceFile(h.corrected); err != nil {
 		return fmt.Errorf("%s: %w", h.file(), err)
 	}
+	if h.loopback.IsValid() && !h.wasLoopback && !h.isBalancer() {
+		return h.loopbackError(ctx)
+	}
 	settings := h.settings
-	settings.Interface = added.Interface
 	if program, _, _ := strings.Cut(settings.Check.Target, " "); !strings.Contains(program, "://") && h.hasUnit(ctx, h.service()) {
 		settings.Check.Target = "setpriv --reuid=65534 --regid=65534 --clear-groups " + settings.Check.Target
 	}
@@ -165,7 +192,11 @@ func isURLPath(check string) bool {
 }
 
 func (h *hostRole) entrySettings() string {
-	return setting("key", h.settings.Key) + setting("value", h.settings.Value) + setting("check", h.settings.Check.Target) + list("route", h.settings.Routes)
+	value := setting("value", h.settings.Value)
+	if h.loopback.IsValid() {
+		value = "value: '" + h.settings.Value + "'\n"
+	}
+	return setting("key", h.settings.Key) + value + setting("check", h.settings.Check.Target) + list("route", h.settings.Routes)
 }
 
 // correctFile applies the flags to the file of an earlier run. It keeps what the operator has added, and fails if the entry is no longer one
@@ -188,12 +219,15 @@ func (h *hostRole) correctFile() error {
 	return nil
 }
 
+// joinedValue matches the lines that a join writes for the value.
+const joinedValue = `value: ("\{ip\}:\d+"|'\{"addr": "\{ip\}:\d+", "loopback": "[0-9.:]+"\}')\n`
+
 // withEntrySettings returns the content of a file with the port, the check and the routes of the flags, or false if it cannot.
 func (h *hostRole) withEntrySettings(old string) (string, bool) {
 	if strings.Contains(old, h.entrySettings()) {
 		return old, true
 	}
-	lines := `(?m)^` + regexp.QuoteMeta(setting("key", h.settings.Key)) + `value: "\{ip\}:\d+"\ncheck: ".*"\n`
+	lines := `(?m)^` + regexp.QuoteMeta(setting("key", h.settings.Key)) + joinedValue + `check: ".*"\n`
 	if len(h.settings.Routes) > 0 {
 		lines += `(route: \[.*\]\n)?`
 	}
@@ -201,15 +235,50 @@ func (h *hostRole) withEntrySettings(old string) (string, bool) {
 	return corrected, corrected != old && strings.Count(corrected, "\nroute:") <= 1
 }
 
+func (h *hostRole) correctedFile() file {
+	return file{path: h.file(), content: h.corrected, replaces: true, keepsAccess: true}
+}
+
 func (h *hostRole) files(answer *enroll.Answer) []file {
 	if h.corrected != "" {
-		return []file{{path: h.file(), content: h.corrected, replaces: true, keepsAccess: true}}
+		return []file{h.correctedFile()}
 	}
 	return []file{{path: h.file(), mode: publicMode, content: "# A service of this host. After a change: systemctl reload rollcall-host. See docs/hosts.md.\n" +
 		h.entrySettings() + fastCheck + list("check_header", h.settings.Check.Headers) + hostSetting(h.settings.Check.Host) + "\n" + h.clusterSettings(answer)}}
 }
 
+// start sets the service up once more if its application has only started meanwhile, and listens elsewhere than the file says.
 func (h *hostRole) start(ctx context.Context) error {
+	if h.mayBecomeBalancer() {
+		h.isOutdated = func() bool { return h.findLoopback(ctx, h.settings) != h.loopback }
+	}
+	err := h.startAgent(ctx)
+	if errors.Is(err, errOutdated) {
+		h.isOutdated = nil
+		err = h.restart(ctx)
+	}
+	if err != nil || h.NoStart || !h.loopback.IsValid() {
+		return err
+	}
+	return h.checkBalancer(ctx)
+}
+
+func (h *hostRole) restart(ctx context.Context) error {
+	h.corrected = ""
+	if _, err := h.plan(ctx); err != nil {
+		return err
+	}
+	if h.corrected == "" { // The application has moved back.
+		return h.startAgent(ctx)
+	}
+	c := &change{machine: h.machine}
+	if err := c.install([]file{h.correctedFile()}, "", h.endpoints()); err != nil {
+		return c.rollBack(err)
+	}
+	return h.startAgent(ctx)
+}
+
+func (h *hostRole) startAgent(ctx context.Context) error {
 	if h.warnOfLostServices(); h.corrected != "" {
 		h.say("Updated %s.", h.file())
 	}

@@ -16,6 +16,7 @@ const forwardedHTTPS = "X-Forwarded-Proto: https"
 
 // A serviceFile has the settings of a file in register.d that a join needs to check a service as the agent does.
 type serviceFile struct {
+	Value        string     `yaml:"value"`
 	Interface    string     `yaml:"interface"`
 	Check        string     `yaml:"check"`
 	CheckHost    string     `yaml:"check_host"`

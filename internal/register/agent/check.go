@@ -124,6 +124,9 @@ func (s *Service) probe() (probe, error) {
 
 // checksOwnPort reports whether the entry is {ip} with a port, and the check is for that port at 127.0.0.1, as "registry join" writes it.
 func (s *Service) checksOwnPort() bool {
+	if server, _ := pool.ParseValue(s.entry.value, 0); server.Loopback.IsValid() { // No load balancer connects to {ip}.
+		return false
+	}
 	u, err := url.Parse(s.Check.Target)
 	return err == nil && u.Hostname() == "127.0.0.1" && addressIn(s.entry.value) == net.JoinHostPort(s.entry.ip.String(), u.Port())
 }

@@ -304,7 +304,7 @@ func (s *Service) checkCertificate(ctx context.Context) {
 	s.certChecked, s.hasBadCert = time.Now(), err != nil
 }
 
-// Listens reports whether the service accepts connections at the address of its entry. Without a port there it is not known.
+// Listens reports whether the service accepts connections where its entry says. Without a port there it is not known.
 func (s *Service) Listens(ctx context.Context) bool {
 	server, err := pool.ParseValue(s.entry.value, 0)
 	if err != nil {
@@ -312,7 +312,7 @@ func (s *Service) Listens(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Check.Timeout)
 	defer cancel()
-	host := cmp.Or(server.Host, server.Addr.Addr().String())
+	host := cmp.Or(server.Host, server.ListenAddr().Addr().String())
 	return tcpProbe(net.JoinHostPort(host, strconv.Itoa(int(server.Addr.Port()))))(ctx) == nil
 }
 

@@ -37,14 +37,24 @@ func (s *Service) awaitState(ctx context.Context, states <-chan status) (first s
 func (s *Service) checkTakeover(ctx context.Context, state pool.State) error {
 	own, err := pool.ParseValue(s.entry.value, 0)
 	isLocal := err == nil && s.entry.ip.IsValid() && own.Addr.Addr() == s.entry.ip // This machine may not reach another address.
-	if state == pool.Up && (!isLocal || s.Listens(ctx)) {
+	if state == pool.Up && !own.Loopback.IsValid() && (!isLocal || s.Listens(ctx)) {
 		return nil
 	}
 	present, err := s.workingEntry(ctx)
-	if present.Value != "" && (state == pool.Down || addressIn(present.Value) != addressIn(s.entry.value)) {
+	if present.Value != "" && (state == pool.Down || s.isElsewhere(own, present)) {
 		return errKeepsEntry
 	}
 	return err
+}
+
+// isElsewhere reports whether an entry may lead to another server than the service's own. For a service on loopback, only an operator's
+// entry counts: load balancers on other machines may need it, as when it is a proxy in front of the service.
+func (s *Service) isElsewhere(own pool.Server, present client.Node) bool {
+	if !own.Loopback.IsValid() {
+		return addressIn(present.Value) != addressIn(s.entry.value)
+	}
+	server, _ := pool.ParseValue(present.Value, own.Addr.Port()) // A working entry is valid.
+	return present.TTL == 0 && server.ListenAddr() != own.ListenAddr()
 }
 
 // workingEntry returns the entry at the service's key if that is up, and otherwise the zero value.

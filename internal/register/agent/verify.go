@@ -61,7 +61,7 @@ func (s *Service) readOwn(ctx context.Context) (netip.AddrPort, error) {
 	case s.isOfOtherMachine(present.Value) && !ownaddr.IsLocal(found.Addr.Addr()):
 		err = fmt.Errorf("the machine at %s has that key; on a clone, delete the files in %s and %s, and join with another --name",
 			addressIn(present.Value), filepath.Dir(s.TLS.Key), filepath.Join(filepath.Dir(s.TLS.CACert), "register.d"))
-	case found.Addr.Port() != own.Addr.Port() || found.State != pool.Up || present.TTL == 0:
+	case found.Addr.Port() != own.Addr.Port() || found.Loopback != own.Loopback || found.State != pool.Up || present.TTL == 0:
 		err = ErrNoEntry
 	}
 	return found.Addr, err
