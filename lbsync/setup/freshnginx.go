@@ -15,7 +15,6 @@ import (
 	"text/template"
 
 	"rollcall/internal/base/smallfile"
-	"rollcall/internal/model/realip"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/nginxcerts"
@@ -125,6 +124,9 @@ func (s *freshNginx) checkFresh() error {
 }
 
 func (s *freshNginx) findSamples() error {
+	if s.config.text != "" { // An earlier run is complete, so the operator has chosen to keep them.
+		return nil
+	}
 	for _, server := range s.http.Find("server") {
 		switch {
 		case !isSample(server):
@@ -146,11 +148,11 @@ func (s *freshNginx) plan(ctx context.Context) (*FreshPlan, error) {
 	if len(s.conf.Main.Find("daemon")) == 0 {
 		plan.Command = append(plan.Command, "-g", "daemon off;")
 	}
-	if len(files) == 0 { // The operator may have enabled the sample again.
-		return plan, nil
-	}
 	for _, sample := range s.samples {
 		plan.Remove = append(plan.Remove, sample.File.Path)
+	}
+	if len(files) == 0 {
+		return plan, nil
 	}
 	return plan, inCheckDir(func(dir string) error { return s.check(ctx, dir, files) })
 }
@@ -192,6 +194,10 @@ func (s *freshNginx) missingFiles(ctx context.Context) (files []File, err error)
 		}
 		texts[file] = cmp.Or(file.text, text.String())
 	}
+	texts[s.frontend], err = s.withRealIP(texts[s.frontend])
+	if err != nil {
+		return nil, err
+	}
 	texts[s.pools], err = firstPools(s.pools, s.config, texts[s.config])
 	if err != nil {
 		return nil, err
@@ -208,7 +214,7 @@ func (s *freshNginx) missingFiles(ctx context.Context) (files []File, err error)
 		}
 	}
 	for _, f := range []*ownFile{s.pools, s.locations, s.frontend, s.config} {
-		if f.text == "" {
+		if f.text == "" || f == s.frontend && texts[f] != f.text {
 			files = append(files, File{f.path, []byte(texts[f]), f.mode})
 		}
 	}
@@ -222,7 +228,6 @@ type nginxData struct {
 	Frontend, Pools, Locations             string
 	Check, Reload                          config.Command
 	Listen, IPv6Bind                       string
-	RealIP                                 realip.Source
 	// InHTTP and InServer are the paths of the files for HTTPS.
 	InHTTP                   string
 	InServer                 []string
@@ -254,16 +259,15 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 			data.InServer = append(data.InServer, include.Path)
 		}
 	}
-	var errs [3]error
-	data.RealIP, errs[0] = realip.Parse(s.RealIP)
-	data.HasHTTP2, errs[1] = nginxKnows(ctx, s.program, "http2 on;")
-	data.AddsMinTimeout, errs[2] = nginxKnows(ctx, s.program, minTimeout+" 5s;")
+	var errs [2]error
+	data.HasHTTP2, errs[0] = nginxKnows(ctx, s.program, "http2 on;")
+	data.AddsMinTimeout, errs[1] = nginxKnows(ctx, s.program, minTimeout+" 5s;")
 	return data, includes, cmp.Or(errs[:]...)
 }
 
 // check has nginx check its configuration as it will be, with temporary copies of the frontend and of the new files in dir.
 func (s *freshNginx) check(ctx context.Context, dir string, files []File) error {
-	if s.frontend.text != "" {
+	if !slices.ContainsFunc(files, func(f File) bool { return f.Path == s.frontend.path }) {
 		files = append(slices.Clone(files), File{Path: s.frontend.path, Content: []byte(s.frontend.text)})
 	}
 	copyOf := func(path string) string { return filepath.Join(dir, filepath.Base(path)) }

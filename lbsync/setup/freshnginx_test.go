@@ -151,3 +151,27 @@ func TestFreshNginxKeepsItsFrontend(t *testing.T) {
 		t.Error(d)
 	}
 }
+
+// The flag replaces the lines of an earlier one, and "none" restores the file.
+func TestFreshNginxChangesRealIP(t *testing.T) {
+	t.Parallel()
+	f, dir := newFreshNginx(t, nil)
+	carryOutNginx(t, f)
+	frontend := dir + "/conf.d/frontend.conf"
+	plain := read(t, frontend)
+	for _, value := range []string{"proxy-protocol=10.0.9.0/24", "X-Forwarded-For=192.0.2.0/24,2001:db8::/32", "none"} {
+		f.RealIP = value
+		if changed := carryOutNginx(t, f); !slices.Equal(changed, []string{"frontend.conf"}) {
+			t.Errorf("%s changes %v", value, changed)
+		}
+		if again := carryOutNginx(t, f); again != nil {
+			t.Errorf("%s changes %v again", value, again)
+		}
+		if text := read(t, frontend); strings.Contains(text, "proxy_protocol") != strings.HasPrefix(value, "proxy") {
+			t.Errorf("%s gives:\n%s", value, text)
+		}
+	}
+	if d := cmp.Diff(plain, read(t, frontend)); d != "" {
+		t.Error(d)
+	}
+}

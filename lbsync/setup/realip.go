@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -81,4 +82,56 @@ func findOwnRealIP(text string, source realip.Source) string {
 		return found[1]
 	}
 	return ""
+}
+
+const (
+	proxyParameter = " proxy_protocol"
+	realIPComment  = "# These proxies pass on the visitor's address."
+)
+
+var (
+	defaultListenRow = regexp.MustCompile(`(?m)^([ \t]*listen [^;#]*\bdefault_server\b[^;#]*);.*\n`)
+	realIPRow        = regexp.MustCompile(`(?m)^[ \t]*(?:(?:set_real_ip_from|real_ip_header) [^;]*;|` + realIPComment + `)[ \t]*\n`)
+)
+
+// withRealIP returns the text of frontend.conf with the lines for [Fresh.RealIP] in place of its present ones. Other server blocks follow
+// the include of the locations, and stay as they are.
+func (s *freshNginx) withRealIP(text string) (string, error) {
+	if s.RealIP == "" {
+		return text, nil
+	}
+	source, err := realip.Parse(s.RealIP)
+	if err != nil {
+		return "", fmt.Errorf("--real-ip: %w", err)
+	}
+	end := strings.Index(text, s.locations.path)
+	head := realIPRow.ReplaceAllString(text[:end], "")
+	head = defaultListenRow.ReplaceAllStringFunc(head, func(row string) string {
+		listen, comment, _ := strings.Cut(row, ";")
+		listen = strings.Replace(listen, proxyParameter, "", 1)
+		if source.IsProxyProtocol() {
+			listen += proxyParameter
+		}
+		return listen + ";" + comment
+	})
+	listens := defaultListenRow.FindAllStringIndex(head, -1)
+	if listens == nil {
+		return "", fmt.Errorf(`--real-ip: %s has no "listen" with "default_server"; edit it as in %s, and omit the flag`,
+			s.frontend.path, realip.Manual)
+	}
+	at := listens[len(listens)-1][1]
+	return head[:at] + nginxRealIPLines(source) + head[at:] + text[end:], nil
+}
+
+func nginxRealIPLines(source realip.Source) string {
+	if !source.IsSet() {
+		return ""
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "    %s\n", realIPComment)
+	for _, network := range source.Networks {
+		fmt.Fprintf(&b, "    set_real_ip_from %s;\n", network)
+	}
+	fmt.Fprintf(&b, "    real_ip_header %s;\n", cmp.Or(source.Header, "proxy_protocol"))
+	return b.String()
 }

@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"errors"
+	"slices"
 	"syscall"
 
 	"rollcall/lbsync/setup"
@@ -25,18 +26,24 @@ func (b *balancerRole) planProxy(ctx context.Context, fresh setup.Fresh) (*setup
 
 func (b *balancerRole) nginxFrontend() string { return b.path("etc/nginx/conf.d/frontend.conf") }
 
-// startNginx restarts one that gets new files: a reload cannot move a port from all addresses to one. It returns a function that fails
+// startNginx restarts it at the first join: a reload cannot move a port from all addresses to one. It returns a function that fails
 // if nginx has exited.
 func (b *balancerRole) startNginx(ctx context.Context) (check func() error, err error) {
 	nginx := service{unit: "nginx", command: b.plan.Command, onChange: keep}
-	if len(b.plan.Files) > 0 {
+	switch {
+	case slices.ContainsFunc(b.plan.Files, func(f setup.File) bool { return f.Path == b.etc("lbsync.yaml") }):
 		nginx.onChange = restart
+	case len(b.plan.Files) > 0 || b.opts.RealIP != "":
+		nginx.onChange = reload
 	}
-	isOutsideSystemd := b.plan.Master != 0 && !b.NoStart && !b.hasUnit(ctx, nginx)
-	if isOutsideSystemd && nginx.onChange == keep {
-		return func() error { return nil }, nil
-	}
-	if isOutsideSystemd {
+	staysRunning := func() error { return nil }
+	switch {
+	case b.plan.Master == 0 || b.NoStart || b.hasUnit(ctx, nginx):
+	case nginx.onChange == keep:
+		return staysRunning, nil
+	case nginx.onChange == reload:
+		return staysRunning, syscall.Kill(b.plan.Master, syscall.SIGHUP)
+	default:
 		if err := stopNginx(ctx, b.plan.Master); err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ type realIPChoice struct {
 	lacksClusters bool
 }
 
-// planWithRealIP is [setup.Fresh.Plan] with the flag's value, or else with the cluster's for a new frontend.
+// planWithRealIP is [balancerRole.planProxy] with the flag's value, or else with the cluster's for a new frontend.
 func (b *balancerRole) planWithRealIP(ctx context.Context, fresh setup.Fresh, view *enroll.Answer) (*setup.FreshPlan, error) {
 	c := &b.realIP
 	*c = realIPChoice{cluster: view.RealIP}
@@ -35,14 +35,14 @@ func (b *balancerRole) planWithRealIP(ctx context.Context, fresh setup.Fresh, vi
 	if isPresent && b.opts.RealIP == "" && inherited.IsSet() {
 		trial := fresh
 		trial.RealIP = c.cluster
-		plan, err := trial.Plan(ctx)
+		plan, err := b.planProxy(ctx, trial)
 		c.lacksClusters = err != nil || b.writesFrontend(plan)
 	}
 	fresh.RealIP = b.opts.RealIP
 	if !isPresent {
 		fresh.RealIP = cmp.Or(b.opts.RealIP, c.cluster)
 	}
-	return fresh.Plan(ctx)
+	return b.planProxy(ctx, fresh)
 }
 
 func (b *balancerRole) writesFrontend(plan *setup.FreshPlan) bool {

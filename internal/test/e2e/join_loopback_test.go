@@ -27,11 +27,20 @@ func (s *rootDir) answersAlone(host *rootDir) {
 // An application on loopback gets the requests of its own machine's load balancer, and no other load balancer takes it for what
 // listens on its own loopback.
 func TestApplicationOnLoopback(t *testing.T) {
+	testApplicationOnLoopback(t, (*rootDir).installHAProxy, "pools.cfg")
+}
+
+func TestApplicationOnLoopbackWithJoinedNginx(t *testing.T) {
+	testApplicationOnLoopback(t, (*rootDir).installNginx, "pools.conf")
+}
+
+func testApplicationOnLoopback(t *testing.T, install func(*rootDir), pools string) {
+	t.Helper()
 	runsLight(t)
 	l := newClosedLab(t)
 	first, second := l.newRented(1), l.newRented(2)
-	first.installHAProxy()
-	second.installHAProxy()
+	install(first)
+	install(second)
 	first.serve("127.0.0.1:8080")
 	second.serve("127.0.0.1:8080")
 	first.run("init")
@@ -44,9 +53,9 @@ func TestApplicationOnLoopback(t *testing.T) {
 	first.eventually("status", "Status:          ok")
 
 	second.says(balancer, "cannot reach /services/web/vm1: "+onlyLoopback)
-	first.eventually("status", "vm2 pools.cfg cannot reach /services/web/vm1: "+onlyLoopback)
-	first.says("applied web/vm1 --healthy", "vm2 pools.cfg: cannot reach it")
-	if got := second.visit(); strings.Count(got, "503 Service Unavailable") != 6 {
+	first.eventually("status", "vm2 "+pools+" cannot reach /services/web/vm1: "+onlyLoopback)
+	first.says("applied web/vm1 --healthy", "vm2 "+pools+": cannot reach it")
+	if got := second.visit(); strings.Count(got, "<h1>503 Service") != 6 {
 		t.Errorf("the visitors of the second load balancer get %q", got)
 	}
 
@@ -56,12 +65,12 @@ func TestApplicationOnLoopback(t *testing.T) {
 	first.eventually("status", "Status:          ok")
 
 	// The other load balancer goes on with the same address on loopback.
-	first.says("drain web/vm1 --wait 20s", "vm1 pools.cfg: has no session with it")
+	first.says("drain web/vm1 --wait 20s", "vm1 "+pools+": has no session with it")
 	second.answersAlone(second)
 	if got := first.visit(); strings.Contains(got, "10.0.0.") {
 		t.Errorf("after the drain, visitors get %q", got)
 	}
-	first.says("undrain web/vm1 --wait 20s", "vm1 pools.cfg: serves it")
+	first.says("undrain web/vm1 --wait 20s", "vm1 "+pools+": serves it")
 	first.answersAlone(first)
 
 	first.serve("10.0.0.1:8080")

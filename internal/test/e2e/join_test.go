@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"rollcall/internal/server/node/nodetest"
+	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 )
 
@@ -136,6 +137,31 @@ func (s *rootDir) installHAProxy() {
 	lbtest.Program(s.t, "haproxy")
 	s.write("etc/haproxy/haproxy.cfg", lbtest.HAProxy{Socket: s.path("a.sock"), Defaults: []string{"mode tcp"}}.Text())
 	s.write("etc/default/haproxy", `EXTRAOPTS="-S `+s.path("m.sock")+"\"\n")
+}
+
+// installNginx writes the file of an nginx without sites.
+func (s *rootDir) installNginx() {
+	s.t.Helper()
+	lbtest.Program(s.t, "nginx")
+	s.write(testsite.NginxFile, strings.ReplaceAll(testsite.PackagedNginx, "ROOT", s.path("")))
+	must(s.t, os.MkdirAll(s.path("run"), 0o755))
+}
+
+// A load balancer's join says what to install, and can then be repeated.
+func TestJoinWithoutLoadBalancer(t *testing.T) {
+	runsLight(t)
+	m := newClosedLab(t).newRented(1)
+	m.run("init")
+	join := m.invite("--role balancer").Command
+	m.says(join, `neither HAProxy nor nginx. Install one, as with "apt-get install haproxy"`)
+	m.installNginx()
+	m.says(join, "nginx answers 503 until the first host has joined")
+	pollSlowly(t, 30*time.Second, "nginx answers", func() bool { return strings.Contains(m.visit(), "503") })
+	master := m.read("run/nginx.pid")
+	m.says(join, "already joined")
+	if m.read("run/nginx.pid") != master {
+		t.Error("the repeated join has restarted nginx")
+	}
 }
 
 type invitation struct{ ID, Token, Command string }

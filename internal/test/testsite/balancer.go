@@ -72,8 +72,8 @@ const ownNginx = nginxHead + `    UPSTREAM
 }
 `
 
-// packagedNginx includes what Debian's package does.
-const packagedNginx = nginxHead + `    include ROOT/etc/nginx/conf.d/*.conf;
+// PackagedNginx is the main file of an nginx without sites. ROOT stands for the machine's directory.
+const PackagedNginx = nginxHead + `    include ROOT/etc/nginx/conf.d/*.conf;
 }
 `
 
@@ -146,7 +146,7 @@ func (b *Balancer) installFreshNginx(ctx context.Context) error {
 	b.Pools = b.Path("etc/nginx/pools.conf")
 	b.Frontend = b.Path("etc/nginx/conf.d/frontend.conf")
 	// nginx's workers pass through the site's directory.
-	if err := errors.Join(b.Write(NginxFile, b.fill(packagedNginx)), os.Chmod(b.site.dir, 0o755)); err != nil {
+	if err := errors.Join(b.Write(NginxFile, b.fill(PackagedNginx)), os.Chmod(b.site.dir, 0o755)); err != nil {
 		return err
 	}
 	return j.freshBalancer(ctx, b)
