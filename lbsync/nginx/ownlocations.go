@@ -31,8 +31,8 @@ func (d *Driver) renderLocationMaps(pools []Pool) string {
 	return nginxlocations.Maps(upstreams)
 }
 
-// withoutCounting503 keeps nginx from taking hosts out for their 503s, which it does where it retries those. One page that is unavailable at
-// all hosts would then fail the others, too.
+// withoutCounting503 keeps nginx from taking hosts out for their 503s, which it does where it retries those. One page that is unavailable
+// at all hosts would then fail the others, too.
 func withoutCounting503(s config.Service) config.Service {
 	if s.RetryOn == setting.Unavailable && s.MaxFails == nil {
 		s.MaxFails = new(0)
@@ -68,8 +68,8 @@ func (d *Driver) isOwnPass(p *nginxroutes.Pass) bool {
 	return d.conf.Locations != "" && p.IsNamed() && paths.IsAmong(p.File.Path, []string{d.conf.Locations})
 }
 
-// followLocations completes the states of the settings that lbsync's locations follow. Usual is the pass without any setting, and others are
-// the operator's own locations for the service, which may still lack a line.
+// followLocations completes the states of the settings that lbsync's locations follow. Usual is the pass without any setting, and others
+// are the operator's own locations for the service, which may still lack a line.
 func followLocations(states setting.States, usual *nginxroutes.Pass, others locations) {
 	inherited := locations{passes: []*nginxroutes.Pass{usual}}
 	defaults := setting.States{

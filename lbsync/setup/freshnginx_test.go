@@ -54,7 +54,8 @@ func newFreshNginx(t *testing.T, files map[string]string) (f setup.Fresh, dir st
 	for name, text := range files {
 		put(name, text)
 	}
-	if err := errors.Join(os.MkdirAll(dir+"/sites-enabled", 0o755), os.Symlink("../sites-available/default", dir+"/sites-enabled/default")); err != nil {
+	enabled := dir + "/sites-enabled"
+	if err := errors.Join(os.MkdirAll(enabled, 0o755), os.Symlink("../sites-available/default", enabled+"/default")); err != nil {
 		t.Fatal(err)
 	}
 	return setup.Fresh{

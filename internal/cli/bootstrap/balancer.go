@@ -226,7 +226,8 @@ func (b *balancerRole) sayHowToConnect() {
 	settings, err := smallfile.Read(b.etc("lbsync.yaml"))
 	switch tls := b.tls(); {
 	case len(settings) == 0 && errors.Is(b.notFresh, setup.ErrNotInstalled):
-		b.say("This machine has neither HAProxy nor nginx. Install one, as with \"%s install haproxy\", and repeat this command.", b.installer())
+		b.say(`This machine has neither HAProxy nor nginx. Install one, as with "%s install haproxy", and repeat this command.`,
+			b.installer())
 		b.say("If its configuration is in another place, run: registry lbsync init%s FILE", b.credentialFlags())
 		b.say("For Traefik or Envoy, see docs/feeds.md.")
 	case err != nil || len(settings) == 0:
