@@ -115,8 +115,8 @@ type SyncResult struct {
 	// IncompleteReason says why the balancer may send requests to hosts that the other fields do not show, and what
 	// helps. Empty if they show all.
 	IncompleteReason string
-	// LacksFile is true if the balancer provably runs a configuration without lbsync's file. Then it confirms nothing, and IncompleteReason
-	// says why.
+	// LacksFile is true if a process of the balancer provably accepts visitors without lbsync's file, or without its changes. Then it
+	// confirms nothing, and IncompleteReason says why.
 	LacksFile bool
 	// Partial is true if the driver has read only some backends, see [Target].LimitSync. The other servers are as it saw them before.
 	Partial bool
@@ -156,6 +156,9 @@ type Target struct {
 	// Listeners returns the addresses on which the balancer listens, as its configuration has them now. No entry can name one of
 	// them. nil knows of none.
 	Listeners func() []string
+	// Stray says which process of the balancer accepts visitors without getting lbsync's changes, and what to do; empty if none does. Any
+	// goroutine may call it. It may be nil.
+	Stray func() string
 	// Backends returns what the balancer's configuration has for each service, as of the latest Sync. It may be nil.
 	Backends func() map[string]guard.Backend
 	// Failing returns the hosts of each service that fail the balancer's checks. It may be nil.

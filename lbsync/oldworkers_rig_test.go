@@ -34,6 +34,8 @@ type drainSite struct {
 	registry  lbtest.Registry
 	open      func() (lbsync.Target, error)
 	pace      timing.Pace
+	drift     time.Duration             // the time between regular polls
+	options   map[string]config.Service // for nginx
 	syncer    *lbsync.Syncer
 	stop      func()
 	polls     atomic.Int64
@@ -131,6 +133,7 @@ func (d polledHAProxy) Sync(ctx context.Context, file []byte) (lbsync.SyncResult
 func newDrainSite(t *testing.T, kind string, words ...string) *drainSite {
 	t.Helper()
 	s := &drainSite{dir: lbtest.ShortDir(t), port: lbtest.FreePort(t), pace: timing.Pace{MinGap: -1, Jitter: -1}}
+	s.drift = time.Hour // Nothing may depend on the regular polls.
 	s.web, s.spare, s.chat = newCountingHost(t, "127.0.0.2"), newCountingHost(t, "127.0.0.3"), newCountingHost(t, "127.0.0.4")
 	s.registry.Set("/web", "web", s.web.addr)
 	s.registry.Set("/web", "spare", `{"addr":"`+s.spare.addr+`","backup":true}`)
@@ -146,11 +149,14 @@ func newDrainSite(t *testing.T, kind string, words ...string) *drainSite {
 		write(main, drainNginx)
 		write(pools, "upstream web { server 127.0.0.1:1 down; } upstream chat { server 127.0.0.1:1 down; }\n")
 		s.daemon = lbtest.Start(t, program, "-c", main)
+		if slices.Contains(words, "daemon on") {
+			s.daemon.PID = s.awaitNewMaster(t)
+		}
 		s.open = func() (lbsync.Target, error) {
 			return nginx.NewTarget(nginx.Settings{
 				Config: pools, Services: []string{"web", "chat"},
 				Check: config.Command{program, "-c", main, "-t"}, Reload: config.Command{program, "-c", main, "-s", "reload"},
-			}, nginx.Options{})
+			}, nginx.Options{Services: s.options})
 		}
 	} else {
 		write(main, drainHAProxy)
@@ -196,7 +202,7 @@ func (s *drainSite) startSyncer(t *testing.T) {
 	cfg := &config.Config{Services: map[string]config.Service{"web": {Prefix: "/web"}, "chat": {Prefix: "/chat"}}}
 	s.syncer, err = lbsync.New(cfg, lbsync.Options{
 		Targets: []lbsync.Target{target}, Source: &s.registry, Logger: logger, Adopt: true,
-		Timing: timing.Delays{Drift: time.Hour, LeavingCheck: 30 * time.Millisecond}, // Nothing may depend on the regular polls.
+		Timing: timing.Delays{Drift: s.drift, LeavingCheck: 30 * time.Millisecond},
 	})
 	if err != nil {
 		t.Fatal(err)

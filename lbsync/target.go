@@ -100,7 +100,7 @@ func (t *target) addLoop(services []*follow.Service, header reports.Header, with
 func (t *target) addRouter(header reports.Header, with common) {
 	options := routes.Options{
 		Routes: with.follower.Routes, Expected: with.expected, Delays: with.Timing, Log: t.log,
-		Observe: t.published.seen, Failing: t.conf.Failing, IsLoaded: t.readiness.isLoaded,
+		Observe: t.published.seen, Failing: t.conf.Failing, IsLoaded: t.readiness.isLoaded, Stray: t.conf.Stray,
 		Report: route.Report{Header: header, Limits: with.cfg.Routes}, TookEffect: with.servedChanged,
 	}
 	l := t.loop
@@ -128,7 +128,7 @@ func (t *target) addCertificates(header reports.Header, with common) {
 		report.Limits = with.cfg.Routes
 	}
 	installer := with.certs.Add(certs.BalancerOptions{
-		Outlet: t.conf.Certificates, Report: report, Log: t.log, OpenPorts: t.readiness.openPorts,
+		Outlet: t.conf.Certificates, Report: report, Log: t.log, OpenPorts: t.readiness.openPorts, Stray: t.conf.Stray,
 		IsStopped:   func() bool { return t.published.latestStatus().Stopped },
 		OnReloadDue: t.wake,
 	})

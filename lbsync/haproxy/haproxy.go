@@ -136,6 +136,7 @@ type Driver struct {
 	// servingPID is the process id of the worker that was seen last; 0 for none.
 	servingPID int
 	sighting   sighting
+	stray      strayWatch
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
 	reloads      haproxycerts.Reloads
@@ -183,6 +184,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Certificates:  d.newOutlet(),
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
+		Stray:         d.stray.get,
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},
 	}

@@ -211,6 +211,9 @@ func (d *Driver) readServers(ctx context.Context, r *haproxyapi.Round, result *l
 	d.servingPID = worker.pid
 	d.busy = busyServers{worker.pid, worker.where((*runningServer).isFinishing)}
 	d.sighting.update(worker.pid, d.conf.Config)
+	if !worker.isPartial() { // Somebody who waits causes a full read.
+		d.stray.update(d.sighting, d.conf.Config)
+	}
 	for name, servers := range worker.backends {
 		check := d.cache.traits[name].checksRole
 		for _, s := range servers {
@@ -231,6 +234,9 @@ func (d *Driver) readServers(ctx context.Context, r *haproxyapi.Round, result *l
 	case want.generation != "" && worker.generation == "":
 		result.LacksFile = true
 		result.IncompleteReason = "HAProxy has not loaded " + d.conf.Config + ": start it with -f for that file"
+	case d.stray.get() != "":
+		result.LacksFile = true
+		result.IncompleteReason = d.stray.get()
 	case incomplete != "":
 		result.IncompleteReason = incomplete
 	case err != nil:

@@ -31,6 +31,19 @@ func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, erro
 	if !visible {
 		result.IncompleteReason = "no nginx process is visible, so old workers may still have requests"
 	}
+	if d.workers.masters.isRolledBack(found) {
+		result.Running = true
+		result.ReloadReason = reasonRolledBack
+		result.LacksFile = true
+		result.IncompleteReason = "nginx " + reasonRolledBack
+		return result, nil
+	}
+	if stray := d.workers.masters.strayReason(); stray != "" {
+		result.FileUnknown = true
+		result.LacksFile = true
+		result.IncompleteReason = stray
+		return result, nil
+	}
 	if d.conf.Verify == "" {
 		d.noteMissingInclude(&result, visible)
 		result.FileUnknown = true

@@ -97,6 +97,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 	}
 	settings := &resolver{driver: d}
 	d.workers = workerTable{main: d.main, config: conf.Config, variable: d.marker.Variable, onLoad: settings.setFiles}
+	d.workers.masters = masterTable{main: d.main, config: conf.Config}
 	var err error
 	if d.template, err = loadTemplate(conf.Template); err != nil {
 		return lbsync.Target{}, err
@@ -117,6 +118,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		SetServices:   d.setServices,
 		Settings:      settings,
 		Listeners:     d.listeners,
+		Stray:         d.workers.masters.strayReason,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,
 	}
@@ -210,11 +212,13 @@ func (d *Driver) Reload(ctx context.Context) (lbsync.Verify, error) {
 	}
 	return func(ctx context.Context) error {
 		err := r.wait(ctx)
-		if err == nil {
-			confirm()
-		}
 		if err == nil && len(r.before.workers) > 0 {
-			d.workers.reloaded(file, findProcesses(d.main))
+			now := findProcesses(d.main)
+			d.workers.masters.reloaded(r.before, now)
+			d.workers.reloaded(file, now)
+		}
+		if err == nil {
+			confirm() // By now, the certificates can know of a master that has missed the reload.
 		}
 		return err
 	}, nil

@@ -31,6 +31,7 @@ type workerTable struct {
 	main, config string // the paths of nginx's main file and of lbsync's
 	variable     string // that of the marker, which only lbsync's file has
 	byPID        map[int]*worker
+	masters      masterTable
 	// files are those that were in place since the latest verified reload. A new worker runs one of them if exact is true.
 	files [][]byte
 	exact bool
@@ -75,12 +76,20 @@ func (t *workerTable) noteFile() {
 // update adds the new workers and forgets those that have ended.
 func (t *workerTable) update(found processes) {
 	t.noteFile()
+	t.masters.update(found)
 	before := t.byPID
 	t.byPID = map[int]*worker{}
 	config := sync.OnceValue(func() *loadedConfig { return t.load(t.files, t.exact, found) })
+	earlier := sync.OnceValue(func() *loadedConfig { return t.load(t.files, false, found) })
 	for _, pid := range slices.Concat(found.serving(), found.leaving) {
-		if t.byPID[pid] = before[pid]; t.byPID[pid] == nil {
-			t.byPID[pid] = &worker{config: config(), unknown: before == nil && slices.Contains(found.leaving, pid)}
+		isUnknown := before == nil && slices.Contains(found.leaving, pid)
+		switch {
+		case before[pid] != nil:
+			t.byPID[pid] = before[pid]
+		case t.masters.isOutdated(found.masterOf[pid]):
+			t.byPID[pid] = &worker{config: earlier(), unknown: isUnknown}
+		default:
+			t.byPID[pid] = &worker{config: config(), unknown: isUnknown}
 		}
 	}
 	if len(t.byPID) == 0 {
@@ -92,7 +101,7 @@ func (t *workerTable) update(found processes) {
 func (t *workerTable) reloaded(file []byte, found processes) {
 	config := t.load([][]byte{file}, true, found)
 	for _, pid := range found.serving() {
-		if t.byPID[pid] == nil {
+		if t.byPID[pid] == nil && !t.masters.isOutdated(found.masterOf[pid]) {
 			t.byPID[pid] = &worker{config: config}
 		}
 	}

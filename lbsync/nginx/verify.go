@@ -31,11 +31,13 @@ const (
 type processes struct {
 	workers map[int]map[int]bool // those that take connections, by their master's process id
 	leaving []int                // those that finish what they have
+	// masterOf has the master of each worker. successors has the new master that a master has started for an upgrade.
+	masterOf, successors map[int]int
 }
 
 // findProcesses finds nginx's masters that use the main configuration file config, and their workers.
 func findProcesses(config string) processes {
-	seen := processes{workers: map[int]map[int]bool{}}
+	seen := processes{workers: map[int]map[int]bool{}, masterOf: map[int]int{}, successors: map[int]int{}}
 	all := procs.Titled("nginx:")
 	for _, p := range all {
 		if strings.HasPrefix(p.Title, masterTitle) && usesConfig(p.Title, config) {
@@ -45,13 +47,23 @@ func findProcesses(config string) processes {
 	for _, p := range all {
 		workers, ours := seen.workers[p.Parent]
 		switch {
-		case ours && p.Title == workerTitle:
+		case !ours:
+		case p.Title == workerTitle:
 			workers[p.PID] = true
-		case ours && p.Title == leavingTitle:
+			seen.masterOf[p.PID] = p.Parent
+		case p.Title == leavingTitle:
 			seen.leaving = append(seen.leaving, p.PID)
+			seen.masterOf[p.PID] = p.Parent
+		case seen.isStartedForUpgrade(p, all):
+			seen.successors[p.Parent] = p.PID
 		}
 	}
 	return seen
+}
+
+// isStartedForUpgrade reports whether a master's child is a master, too. A new worker has the master's title for a moment, but no workers.
+func (s processes) isStartedForUpgrade(child procs.Process, all []procs.Process) bool {
+	return s.workers[child.PID] != nil && slices.ContainsFunc(all, func(p procs.Process) bool { return p.Parent == child.PID })
 }
 
 func usesConfig(title, config string) bool {
@@ -68,14 +80,24 @@ func (s processes) serving() (pids []int) {
 	return pids
 }
 
-func (s processes) replacedBy(now processes) bool {
-	for master, workers := range now.workers {
-		if len(workers) > 0 && disjoint(workers, s.workers[master]) {
-			return true
-		}
-	}
-	return false
+// reloadable returns the masters that read the configuration at a reload.
+func (s processes) reloadable() []int {
+	return slices.DeleteFunc(s.masters(), func(master int) bool { return s.successors[master] != 0 })
 }
+
+// hasTwoGenerations reports whether a master accepts visitors beside its successor. Either may answer for the generation.
+func (s processes) hasTwoGenerations() bool {
+	return slices.ContainsFunc(s.masters(), func(master int) bool { return s.successors[master] != 0 && len(s.workers[master]) > 0 })
+}
+
+// replacedIn returns the masters that have reloaded since.
+func (s processes) replacedIn(now processes) []int {
+	return slices.DeleteFunc(now.reloadable(), func(master int) bool {
+		return len(now.workers[master]) == 0 || !disjoint(now.workers[master], s.workers[master])
+	})
+}
+
+func (s processes) replacedBy(now processes) bool { return len(s.replacedIn(now)) > 0 }
 
 func disjoint(a, b map[int]bool) bool {
 	for pid := range a {
@@ -87,7 +109,8 @@ func disjoint(a, b map[int]bool) bool {
 }
 
 // A reload has worked if an nginx has replaced all its workers and the new ones serve the wanted generation. If no
-// nginx was visible before, only the generation counts: nginx runs where this process cannot see it.
+// nginx was visible before, only the generation counts: nginx runs where this process cannot see it. The [masterTable] knows about
+// the other masters.
 type reload struct {
 	main   string // the main configuration file
 	before processes
@@ -119,10 +142,14 @@ func (r *reload) wait(ctx context.Context) error {
 // pending returns why the reload does not count as done yet; nil if it has worked.
 func (r *reload) pending(ctx context.Context) error {
 	hidden := len(r.before.workers) == 0
-	if !hidden && !r.before.replacedBy(findProcesses(r.main)) {
+	now := findProcesses(r.main)
+	if !hidden && !r.before.replacedBy(now) {
+		if len(now.successors) > 0 {
+			return fmt.Errorf("%w; it has two master processes, and only the new one can reload: finish the upgrade", errSameWorkers)
+		}
 		return errSameWorkers
 	}
-	if r.wanted == "" {
+	if r.wanted == "" || now.hasTwoGenerations() {
 		return nil
 	}
 	served, _, err := r.marker.askAll(ctx, r.wanted)

@@ -23,6 +23,8 @@ type BalancerOptions struct {
 	// Report has its name, kind and file, and its limits if it takes routes.
 	Report    https.Report
 	IsStopped func() bool
+	// Stray says which of its processes accepts visitors without getting the certificates; empty if none does. It may be nil.
+	Stray func() string
 	// OpenPorts returns where it listens, with or without TLS.
 	OpenPorts func(context.Context) []netip.AddrPort
 	// OnReloadDue is called when [Balancer.ReloadReason] has got one.

@@ -36,9 +36,12 @@ func (b *Balancer) observe(ctx context.Context, p *plan) *observation {
 	r.AwaitsOptIn = r.IsExempt && !b.manager.o.IsOff && b.takesPart(invitation{isOptedIn: true})
 	r.Lines = b.outcome.Lines
 	r.IsStopped = b.outcome.Process == "" && b.o.IsStopped()
-	if r.IsExempt || r.IsStopped {
+	switch {
+	case r.IsExempt || r.IsStopped:
 		b.verifier.verify(ctx, nil, Outcome{})
-	} else {
+	case b.stray() != "": // One handshake does not speak for the next.
+		b.verifier.pause = sweepAge
+	default:
 		b.verifier.verify(ctx, p.sites, b.outcome)
 	}
 	if r.IsExempt {
@@ -50,7 +53,7 @@ func (b *Balancer) observe(ctx context.Context, p *plan) *observation {
 	for name, site := range p.sites {
 		b.addSite(seen, name, site)
 	}
-	if b.outcome.ReloadReason != "" && !r.IsStopped {
+	if (b.outcome.ReloadReason != "" || b.stray() != "") && !r.IsStopped {
 		b.addRemoved(r, p)
 	}
 	needsOperator := !b.outcome.IsConfigured && b.outcome.Advice != ""
@@ -72,7 +75,14 @@ func (b *Balancer) problem(p *plan) string {
 	if p.err != nil {
 		return p.err.Error()
 	}
-	return cmp.Or(b.syncProblem(), b.outcome.Advice, b.reloads.problem())
+	return cmp.Or(b.stray(), b.syncProblem(), b.outcome.Advice, b.reloads.problem())
+}
+
+func (b *Balancer) stray() string {
+	if b.o.Stray == nil {
+		return ""
+	}
+	return b.o.Stray()
 }
 
 func (b *Balancer) addSite(seen *observation, name https.Name, site plannedSite) {

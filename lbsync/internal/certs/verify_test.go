@@ -171,3 +171,23 @@ func TestOnlyOwnAddressesAreVisited(t *testing.T) {
 		t.Error("a floating address may be another machine's, and a loopback address never is")
 	}
 }
+
+// While a second process accepts visitors, a handshake with the new certificate proves nothing.
+func TestStrayProcessConfirmsNoCertificate(t *testing.T) {
+	r := newRig(t)
+	stray := ""
+	r.balancer.o.Stray = func() string { return stray }
+	port := r.listen()
+	port.pair.Store(new(r.issue("first", "a.test")))
+	first := r.settle().Sites["a.test"].ID
+
+	stray = "two masters"
+	port.pair.Store(new(r.issue("second", "a.test")))
+	if report := r.settle(); report.Sites["a.test"].ID != first || report.Error != stray {
+		t.Errorf("with a stray process: %+v", report)
+	}
+	stray = ""
+	if report := r.settle(); r.labels[report.Sites["a.test"].ID] != "second" || report.Error != "" {
+		t.Errorf("without it: %+v", report)
+	}
+}

@@ -68,7 +68,7 @@ type Evidence struct {
 	OldTraffic *serving.OldTraffic
 	// IncompleteReason says why it may send requests to hosts that the other fields do not show.
 	IncompleteReason string
-	// LacksFile is true if it runs a configuration without lbsync's file. Even a change by command then lasts only until its next reload.
+	// LacksFile is true if one of its processes accepts visitors without lbsync's file, or without its changes. Then nothing is confirmed.
 	LacksFile bool
 }
 

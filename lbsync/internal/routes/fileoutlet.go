@@ -165,7 +165,13 @@ func (o *FileOutlet) Confirm(seen live.Observation) {
 	if isOfRoutes {
 		err = nil
 	}
-	result := outcome{done: err == nil, isBehind: o.settle(seen), findings: o.refused.addTo(findings), direct: o.target.DirectServices(), err: err}
+	if err == nil && seen.LacksFile {
+		err = errors.New(seen.IncompleteReason)
+	}
+	result := outcome{done: err == nil, findings: o.refused.addTo(findings), direct: o.target.DirectServices(), err: err}
+	if !seen.LacksFile { // Otherwise the workers with the previous routes are not old yet.
+		result.isBehind = o.settle(seen)
+	}
 	o.loaded.Store(&loadedRoutes{o.taken, result})
 	if seen.State != live.Stopped { // While routes keep changing, no round finds its own plan loaded.
 		o.Router.first.confirm(o.taken)

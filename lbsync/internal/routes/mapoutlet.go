@@ -47,6 +47,7 @@ type mapOutlet struct {
 	routes Map
 	file   *configfile.File
 	drift  time.Duration
+	stray  func() string
 
 	// assumed are the backends that the file names. Until the balancer has answered, no route moves to another one.
 	assumed   map[string]bool
@@ -60,7 +61,7 @@ type mapOutlet struct {
 // ForMap returns the router of a balancer with a map, whose file is opened with these options.
 func ForMap(o Options, routes Map, file configfile.Options) *Router {
 	file.Path, file.Signature = routes.Path(), ownRoutes
-	return newRouter(o, &mapOutlet{routes: routes, file: configfile.Open(file), drift: o.Delays.Drift})
+	return newRouter(o, &mapOutlet{routes: routes, file: configfile.Open(file), drift: o.Delays.Drift, stray: o.Stray})
 }
 
 func (o *mapOutlet) succeed(previous outlet) {
@@ -109,6 +110,9 @@ func (o *mapOutlet) apply(ctx context.Context, plan *routePlan) outcome {
 	isBehind, err := o.routes.Sync(ctx, plan.table, plan.askedSince(o.plan), reread)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", errRoutesNotRun, err)
+	}
+	if err == nil && o.stray != nil && o.stray() != "" {
+		err = errors.New(o.stray())
 	}
 	if writeErr != nil {
 		err = writeErr

@@ -41,6 +41,8 @@ type Options struct {
 	Log    *slog.Logger
 	// Observe returns what is known of the balancer's hosts, and whether it is stopped. It is nil for the feeds.
 	Observe func() (view serving.View, stopped bool)
+	// Stray says which process of the balancer accepts visitors without getting the routes; empty if none does. It may be nil.
+	Stray func() string
 	// Failing returns the hosts of each service that fail the balancer's checks. It is nil if it has none.
 	Failing func() map[string]guard.Failing
 	// TookEffect gets a signal when the balancer is seen to run another plan. It has one slot, or is nil.
