@@ -156,20 +156,17 @@ const (
 )
 
 // limitFailures says when nginx takes out a server, and for how long. When all are out, nginx answers 502 without trying one. So the last
-// servers are out briefly, and the only one that is up never is. Values in lbsync.yaml win.
+// servers are out briefly. Values in lbsync.yaml win, except for the only server that is up.
 func (p *Pool) limitFailures(b config.Balancing) {
 	up := slices.DeleteFunc(slices.Clone(p.Servers), func(s Server) bool { return s.Down })
 	anyBackup := slices.ContainsFunc(up, func(s Server) bool { return s.Backup })
-	// nginx has that rule itself, but only for an upstream with one server line.
-	alone := len(up) == 1 && len(p.Servers) > 1 && !hasDirective(p.Lines, "server")
+	isAlone := len(up) == 1 && p.hasOtherLinesDown()
 	for i := range p.Servers {
 		s := &p.Servers[i]
 		s.MaxFails, s.FailTimeout = maxFails, failTimeout
 		switch {
 		case b.Verbatim:
 			s.MaxFails, s.FailTimeout = nginxconf.DefaultMaxFails, seconds(nginxconf.DefaultFailTimeout)
-		case alone && !s.Down:
-			s.MaxFails, s.FailTimeout = 0, lastFailTimeout
 		case s.Backup == anyBackup:
 			s.FailTimeout = lastFailTimeout
 		}
@@ -179,7 +176,27 @@ func (p *Pool) limitFailures(b config.Balancing) {
 		if b.FailTimeout != nil {
 			s.FailTimeout = seconds(time.Duration(*b.FailTimeout))
 		}
+		// nginx never takes out a lone server, whatever its max_fails says. But it counts the lines that are down as servers, too.
+		if isAlone && !s.Down {
+			s.MaxFails = 0
+		}
 	}
+}
+
+// hasOtherLinesDown reports whether the upstream has several server lines, and none of the operator's is in service.
+func (p *Pool) hasOtherLinesDown() bool {
+	lines := len(p.Servers)
+	for statement := range strings.SplitSeq(comment.ReplaceAllString(strings.Join(p.Lines, "\n"), ""), ";") {
+		words := strings.Fields(statement)
+		if len(words) == 0 || words[0] != "server" {
+			continue
+		}
+		if !slices.Contains(words, "down") {
+			return false
+		}
+		lines++
+	}
+	return lines > 1
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }

@@ -124,7 +124,7 @@ var upstreams = map[string]struct {
 }{
 	"nginx's defaults":       {httpSite, "server @A; server @B; server @C;", phases},
 	"one server":             {httpSite, "server @A;", phases},
-	"one server that is up":  {httpSite, "server @A; server @B down max_fails=9;", phases},
+	"one server that is up":  {httpSite, "server @A max_fails=0; server @B down max_fails=9;", phases},
 	"weights":                {httpSite, "server @A weight=5; server @B weight=2; server @C max_conns=4;", phases},
 	"a dead host":            {httpSite, "server @A; server @B; server @DEAD;", phases},
 	"hosts that hang":        {httpSite, "server @A; server @B;", []string{"hang=AB", ""}},
