@@ -50,7 +50,9 @@ var (
 	udpWords  = regexp.MustCompile(`listen\s[^;]*\budp\b`)
 	// harmlessCaches end like proxy_cache, and have nothing to do with upstreams.
 	harmlessCaches = regexp.MustCompile(`\b(?:ssl_session|ssl_ocsp|ssl_certificate|open_file|open_log_file)_cache\b`)
-	comment        = regexp.MustCompile(`#.*`)
+	// ownLocations get a request before it has an upstream, and never pass it on to another.
+	ownLocations = regexp.MustCompile(`\blocation\s+@rollcall`)
+	comment      = regexp.MustCompile(`#.*`)
 )
 
 // newLoadedConfig reads the files that lbsync has put in place, and all of nginx's configuration.
@@ -76,7 +78,7 @@ func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedC
 		c.keepsClients = c.keepsClients || bytes.Contains(text, []byte("keepalive_min_timeout"))
 		c.binds = c.binds || bindWords.Match(text)
 		c.hasUDP = c.hasUDP || udpWords.Match(text)
-		c.redirects = c.redirects || redirectWords.Match(text)
+		c.redirects = c.redirects || redirectWords.Match(ownLocations.ReplaceAll(text, nil))
 	}
 	return c
 }

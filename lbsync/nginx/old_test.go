@@ -119,6 +119,8 @@ func TestWhatAConfigurationAllows(t *testing.T) {
 	for text, want := range map[string]struct{ redirects, multiplexes bool }{
 		"listen 443 ssl; ssl_session_cache shared:a:1m; proxy_pass http://web; # http2 on;": {},
 		"  include /dev/null;":                  {},
+		"location @rollcall_grpc { }":           {},
+		"location @other { }":                   {redirects: true},
 		"auth_request /auth;":                   {redirects: true},
 		"location /files { internal; }":         {redirects: true},
 		"listen 443 ssl http2;":                 {multiplexes: true},
