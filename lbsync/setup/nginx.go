@@ -43,6 +43,7 @@ func proposeNginx(ctx context.Context, o Options, left map[string]string) (*prop
 	if err := site.protectReloads(ctx, p); err != nil {
 		return nil, err
 	}
+	site.reviewPasses(p)
 	if !o.Routes {
 		p.offerRoutes()
 	} else if err := site.proposeRoutes(p); err != nil {

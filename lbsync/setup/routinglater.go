@@ -128,6 +128,7 @@ func (l *laterRouting) readNginx(o Options, cfg *config.Config) error {
 				l.await = "until grep -q rollcall_route " + text.ShellWord(target.Config) + "; do sleep 1; done"
 			}
 			l.notes, err = site.addRoutes(upstreams)
+			l.notes = append(l.notes, site.lackNotes(upstreams)...)
 			l.sources = site.ownFiles()
 			return err
 		}

@@ -69,10 +69,6 @@ func adviceFor(location, server, http *nginxconf.Directive) (notes []string) {
 	for _, advice := range nginxroutes.UnsafeRules(location, server, http) {
 		notes = append(notes, "a request can bypass an access rule and match a route: "+advice)
 	}
-	if nginxroutes.SendsUpstreamName(location, server, http) {
-		notes = append(notes, "the location in "+nginxroutes.Place(location)+" sends a service its own name as Host. If the services need "+
-			`the visitor's, add "proxy_set_header Host $host;" to your other proxy_set_header lines. That applies to requests without a route, too`)
-	}
 	return notes
 }
 

@@ -38,6 +38,9 @@ func (p *Pass) Option(name string) *nginxconf.Directive {
 	return option
 }
 
+// Blocks returns those around the pass, the innermost first.
+func (p *Pass) Blocks() []*nginxconf.Directive { return p.blocks }
+
 // IsNamed reports whether only other locations lead to its location.
 func (p *Pass) IsNamed() bool { return strings.HasPrefix(arg(p.Location, 1), "@") }
 
