@@ -12,6 +12,7 @@ import (
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/live"
+	"rollcall/lbsync/internal/rejection"
 	"rollcall/lbsync/internal/routes"
 	"rollcall/lbsync/internal/settings"
 	"rollcall/lbsync/lint"
@@ -159,6 +160,8 @@ type Target struct {
 	// Stray says which process of the balancer accepts visitors without getting lbsync's changes, and what to do; empty if none does. Any
 	// goroutine may call it. It may be nil.
 	Stray func() string
+	// OperatorFiles are checked whenever they change. It may be the zero value.
+	OperatorFiles rejection.Files
 	// Backends returns what the balancer's configuration has for each service, as of the latest Sync. It may be nil.
 	Backends func() map[string]guard.Backend
 	// Failing returns the hosts of each service that fail the balancer's checks. It may be nil.

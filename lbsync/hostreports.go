@@ -55,6 +55,7 @@ func describe(r *reports.Report, status TargetStatus, incompleteReason string) {
 	r.Config = status.Config
 	r.Generation = status.Applied
 	r.InSync = status.InSync
+	r.Rejection = status.Rejection
 	r.Stopped = status.Stopped
 	r.IncompleteReason = incompleteReason
 	r.Complete = incompleteReason == ""

@@ -609,6 +609,7 @@ func (l *loop) end(step Step, err error) {
 	if !l.file.Has(l.goal().Text) {
 		written = generation(l.file.Text())
 	}
-	l.settings.reportError(step, l.balancer.Latest())
-	l.published.setRound(step, err, l.goal().Generation, written, l.balancer.Generation())
+	rejected := l.conf.OperatorFiles.Find(err, l.conf.Config)
+	l.settings.reportError(step, rejected.Describe(l.conf.Driver.Kind()), l.balancer.Latest())
+	l.published.setRound(step, err, rejected, l.goal().Generation, written, l.balancer.Generation())
 }

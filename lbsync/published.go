@@ -1,6 +1,7 @@
 package lbsync
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"rollcall/lbsync/follow"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/reach"
+	"rollcall/lbsync/internal/rejection"
 	"rollcall/lbsync/refused"
 	"rollcall/lbsync/serving"
 )
@@ -29,6 +31,10 @@ type published struct {
 	// stalled is set while a disk does not respond. Then the target is not in sync, whatever its latest round says.
 	stalled      error
 	stalledSince time.Time
+	// What the balancer has rejected in the latest round, and when the operator's files were last checked.
+	rejectedInRound, rejectedOnDisk rejection.Place
+	// publicError is status.Error without the balancer's own words.
+	publicError string
 }
 
 func newPublished(conf Target, services []*follow.Service, changed chan<- struct{}) *published {
@@ -58,6 +64,7 @@ func (p *published) latestServices() []*follow.Service {
 // statusLocked returns the status with a stalled disk in it.
 func (p *published) statusLocked() TargetStatus {
 	out := p.status
+	out.Rejection = p.rejectionLocked()
 	if p.stalled != nil {
 		if out.InSync {
 			out.Since = p.stalledSince
@@ -65,6 +72,27 @@ func (p *published) statusLocked() TargetStatus {
 		out.InSync, out.Step, out.Error = false, StepWrite, p.stalled.Error()
 	}
 	return out
+}
+
+func (p *published) rejectionLocked() string {
+	return cmp.Or(p.rejectedInRound, p.rejectedOnDisk).Describe(p.status.Kind)
+}
+
+// setRejectedOnDisk publishes a check of the operator's files, and reports whether its result is another one than before.
+func (p *published) setRejectedOnDisk(at rejection.Place) bool {
+	defer notify.Wake(p.changed)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isNew := at != p.rejectedOnDisk
+	p.rejectedOnDisk = at
+	return isNew
+}
+
+// failure returns why the latest round has failed, in words that every host may read; empty if it has not.
+func (p *published) failure() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.publicError
 }
 
 // setBalancer publishes what a Sync has done and seen. Delays are the times that its changes took.
@@ -121,7 +149,7 @@ func (p *published) setReload(r live.Reload) {
 }
 
 // setRound publishes the end of a round, with the step that has failed.
-func (p *published) setRound(step Step, err error, desired, written, applied string) {
+func (p *published) setRound(step Step, err error, rejected rejection.Place, desired, written, applied string) {
 	defer notify.Wake(p.changed)
 	now := time.Now()
 	p.mu.Lock()
@@ -131,9 +159,12 @@ func (p *published) setRound(step Step, err error, desired, written, applied str
 		p.status.InSync, p.status.Since = good, now
 	}
 	p.status.Step, p.status.Error = step, ""
+	p.rejectedInRound = rejected
+	p.publicError = ""
 	if good {
 		p.stats.LastSuccess = now
 	} else {
+		p.publicError = cmp.Or(rejected.Describe(p.status.Kind), rejection.Redact(err))
 		p.status.Error = err.Error()
 		p.stats.Failures[step]++
 	}
@@ -148,6 +179,9 @@ func (p *published) succeed(former *published, view serving.View, services []str
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.probes = former.probes
+	p.rejectedInRound = former.rejectedInRound
+	p.rejectedOnDisk = former.rejectedOnDisk
+	p.publicError = former.publicError
 	p.stats, p.delays, p.status, p.view = stats, delays, status, view
 	p.stalled, p.stalledSince = former.stalled, former.stalledSince // Nobody changes them any more.
 	p.status.Services, p.status.Refused = services, nil             // They are found again if they are still refused.

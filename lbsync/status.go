@@ -52,6 +52,8 @@ type TargetStatus struct {
 	// Step and Error describe the latest failure while it lasts.
 	Step  Step   `json:"step,omitempty"`
 	Error string `json:"error,omitempty"`
+	// Rejection names the line of an operator's file that the balancer rejects, without its text. It may be set while InSync is true.
+	Rejection string `json:"rejection,omitempty"`
 	// Refused are the entries that the balancer refuses, sorted by service and address.
 	Refused []refused.Entry `json:"refused,omitempty"`
 	// Routes is nil if the balancer takes none.

@@ -16,6 +16,7 @@ import (
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/live"
 	"rollcall/lbsync/internal/publish"
+	"rollcall/lbsync/internal/rejection"
 	"rollcall/lbsync/internal/routes"
 	"rollcall/lbsync/refused"
 )
@@ -108,7 +109,7 @@ func (t *target) addRouter(header reports.Header, with common) {
 		t.router = routes.ForMap(options, t.conf.RouteMap, configfile.Options{StateDir: with.StateDir, Adopt: with.Adopt, Log: t.log})
 	} else {
 		l.inFile = routes.ForFile(options, routes.Target{
-			File: t.file.File, Changed: l.poolChanged, Failure: func() string { return t.published.latestStatus().Error },
+			File: t.file.File, Changed: l.poolChanged, Failure: t.published.failure,
 			SetRoutes: t.conf.SetRoutes, CheckRules: t.conf.CheckRouteRules, DirectServices: t.driver.DirectServices,
 			NewTrial: l.renderer.newRouteTrial,
 		})
@@ -184,7 +185,22 @@ func (t *target) run(ctx context.Context, to *publish.Reporter) {
 	if t.router != nil {
 		group.Go(func() { t.router.Run(ctx, to) })
 	}
+	if t.conf.OperatorFiles.Check != nil {
+		watch := rejection.Watch{Files: t.conf.OperatorFiles, Own: t.conf.Config, IsReady: t.published.wasInSync, Publish: t.noteCheck}
+		group.Go(func() { watch.Run(ctx, t.loop.schedule.Drift) })
+	}
 	t.loop.run(ctx)
+}
+
+// noteCheck takes the result of a check of the operator's files.
+func (t *target) noteCheck(rejected rejection.Place, err error) {
+	isNew := t.published.setRejectedOnDisk(rejected)
+	if isNew && rejected != (rejection.Place{}) {
+		t.log.Error("the load balancer rejects one of its files", "file", rejected.Path, "line", rejected.Line, "error", err)
+	}
+	if err == nil && t.published.failure() != "" { // The round need not wait for its retry.
+		t.wake()
+	}
 }
 
 // keep watches the disks and the load balancer's checks until ctx ends. It has to outlast run.

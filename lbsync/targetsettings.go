@@ -92,7 +92,7 @@ func (s *targetSettings) confirmWithoutHosts(installed []byte) {
 }
 
 // reportError leaves out the error itself, because the load balancer's check may quote a secret.
-func (s *targetSettings) reportError(failed Step, seen live.Observation) {
+func (s *targetSettings) reportError(failed Step, rejected string, seen live.Observation) {
 	reason := ""
 	switch {
 	case seen.LacksFile:
@@ -100,6 +100,8 @@ func (s *targetSettings) reportError(failed Step, seen live.Observation) {
 	case s.registry.IsUnreadable():
 		reason = "lbsync cannot read " + dirs.Settings + "; see its log"
 	case failed == StepRuntime && seen.State == live.Stopped:
+	case rejected != "":
+		reason = rejected
 	case failed != "":
 		reason = fmt.Sprintf("lbsync fails at the step %q; see its log", failed)
 	}

@@ -69,9 +69,11 @@ import (
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
+	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/rejection"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -185,6 +187,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		ForReload:     d.forReload,
 		Listeners:     d.listeners,
 		Stray:         d.stray.get,
+		OperatorFiles: d.operatorFilesOnDisk(),
 		IncludeHint:   "make HAProxy load both (haproxy -f haproxy.cfg -f pools.cfg)",
 		Hints:         lint.Hints{ServerLine: "server {{.Line}} check", Check: d.checkGeneration},
 	}
@@ -288,6 +291,17 @@ func (d *Driver) CheckCandidate(ctx context.Context, path string) error {
 		return fmt.Errorf("%w; %w", err, unknown)
 	}
 	return err
+}
+
+// operatorFilesOnDisk implements [lbsync.Target].OperatorFiles.
+func (d *Driver) operatorFilesOnDisk() rejection.Files {
+	return rejection.Files{
+		List: func() []string {
+			l := d.loading()
+			return slices.DeleteFunc(slices.Concat(l.others(), l.launch.Configs), func(path string) bool { return launch.RealPath(path) == l.own })
+		},
+		Check: func(ctx context.Context) error { return d.CheckCandidate(ctx, d.conf.Config) },
+	}
 }
 
 // CheckInstalled returns nil: CheckCandidate has checked the whole configuration.

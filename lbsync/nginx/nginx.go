@@ -118,6 +118,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		SetServices:   d.setServices,
 		Settings:      settings,
 		Listeners:     d.listeners,
+		OperatorFiles: d.operatorFiles(),
 		Stray:         d.workers.masters.strayReason,
 		IncludeHint:   d.marker.includeHint(),
 		Hints:         templateHints,

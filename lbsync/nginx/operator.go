@@ -2,6 +2,7 @@ package nginx
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/paths"
 	"rollcall/lbsync/internal/procs"
+	"rollcall/lbsync/internal/rejection"
 )
 
 // readWithout reads nginx's configuration as it is now, without some files. nginx itself says what is wrong with the others.
@@ -32,6 +34,17 @@ func (d *Driver) readServers() *nginxconf.Config {
 // listeners returns where nginx listens by its files as they are now.
 func (d *Driver) listeners() []string {
 	return append([]string{d.conf.Verify}, d.readServers().Listeners()...)
+}
+
+// operatorFiles implements [lbsync.Target].OperatorFiles.
+func (d *Driver) operatorFiles() rejection.Files {
+	own := d.conf.Config
+	check := d.conf.Check.WithFile(own)
+	timeout := d.options.CheckTimeout
+	return rejection.Files{
+		List:  func() []string { return pathsOf(readWithout(d.main, own)) },
+		Check: func(ctx context.Context) error { return check.Run(ctx, timeout) },
+	}
 }
 
 // lacksText reports whether provably no file of these master processes has a text. A search by content also finds links and copies.

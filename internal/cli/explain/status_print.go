@@ -150,6 +150,9 @@ func printLatest(out *strings.Builder, status lbsync.Status) {
 // stateWords says whether a balancer runs what it should, and what lbsync cannot see of it.
 func stateWords(status lbsync.Status, t lbsync.TargetStatus) string {
 	words := syncWords(status, t) + routeWords(t.Routes)
+	if t.Rejection != "" {
+		words += "; " + text.Printable(t.Rejection)
+	}
 	if t.IncompleteReason != "" {
 		words += "; incomplete view: " + text.Printable(t.IncompleteReason)
 	}

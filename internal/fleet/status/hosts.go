@@ -225,6 +225,8 @@ func whyDiffers(b *hoststate.Balancer) string {
 	switch {
 	case b.IncompleteReason != "":
 		return b.IncompleteReason
+	case !b.InSync && b.Rejection != "":
+		return b.Rejection
 	case !b.InSync:
 		return `it is not running its latest configuration; run "registry lbsync status" there for details`
 	}

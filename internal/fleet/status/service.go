@@ -217,6 +217,8 @@ func (j serviceJudge) balancerProblems() (all []Problem) {
 		case v.Reason == hoststate.Silent:
 		case v.Reason == hoststate.Unreadable:
 			add(Unknown, ": "+v.String(), "Use the same Rollcall version here as on the load balancer.")
+		case b.Rejection != "" && v.State() != hoststate.Unknown:
+			add(Degraded, ": "+text.Printable(b.Rejection), actionLbsync)
 		case v.State() == hoststate.Unknown && slices.ContainsFunc(j.Hosts, isUnknown):
 			add(Unknown, ": "+v.String(), actionLbsync)
 		case !b.InSync && !b.Stopped && !b.Report.At.IsZero() && j.now.Sub(b.Report.At) > syncGrace:

@@ -60,6 +60,9 @@ func (c condition) check(s observation, b *hoststate.Balancer) (Answer, hoststat
 	if c.goal.IsDeparture() && v.Reason == hoststate.Serves {
 		a.Text = "still " + a.Text
 	}
+	if !isMet && b.Rejection != "" {
+		a.Text += " (" + b.Rejection + ")"
+	}
 	return a, v.Reason
 }
 

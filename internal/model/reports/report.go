@@ -45,6 +45,8 @@ type Report struct {
 	Complete bool `json:"complete,omitempty"`
 	// IncompleteReason says why Hosts may be incomplete, and what helps.
 	IncompleteReason string `json:"unseen,omitempty"`
+	// Rejection names the line of an operator's file that the balancer rejects, and what to do. Old programs do not set it.
+	Rejection string `json:"rejection,omitempty"`
 	// Stopped is true if the balancer provably does not run. Then Hosts are those that it would have after a start. The state of a host that
 	// would get requests is [FromFile], so that old programs do not take it for one that is gone.
 	Stopped bool `json:"stopped,omitempty"`
@@ -110,7 +112,7 @@ func SameContent(r, o *Report) bool {
 func (r *Report) sameHead(o *Report) bool {
 	return r.Version == o.Version && r.Name == o.Name && r.Kind == o.Kind && r.Config == o.Config && r.Service == o.Service && r.Prefix == o.Prefix &&
 		r.InSync == o.InSync && r.Member == o.Member && r.Complete == o.Complete && r.IncompleteReason == o.IncompleteReason &&
-		r.Stopped == o.Stopped && r.Ended == o.Ended && r.IgnoredChecks == o.IgnoredChecks && r.Checked == o.Checked
+		r.Stopped == o.Stopped && r.Ended == o.Ended && r.IgnoredChecks == o.IgnoredChecks && r.Checked == o.Checked && r.Rejection == o.Rejection
 }
 
 // maxReportLen is the longest report in bytes. By default a node takes requests of 1 MiB, and a form makes a report a fifth longer.

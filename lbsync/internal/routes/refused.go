@@ -11,6 +11,7 @@ import (
 
 	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/rejection"
 	"rollcall/lbsync/timing"
 )
 
@@ -158,8 +159,8 @@ func (s *routeSearch) add(changes []route.Rule) {
 	case config.Refused(err) && s.accepts(s.table) == nil && config.Refused(s.accepts(next)):
 		s.hold(changes, route.Refused, err)
 	default:
-		s.err = err
-		s.hold(changes, route.NotApplied, err)
+		s.err = errors.New(rejection.Redact(err)) // The fault may be in a line of the operator's.
+		s.hold(changes, route.NotApplied, s.err)
 	}
 }
 
