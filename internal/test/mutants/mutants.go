@@ -130,6 +130,7 @@ var groups = []struct {
 	{remoteMutants, remoteTests},
 	{uiMutants, uiTests},
 	{startingMutants, startingTests},
+	{strayMutants, strayTests},
 	{selfIssuedMutants, selfIssuedTests},
 	{monthsMutants, monthsTests},
 	{hangMutants, hangTests},
