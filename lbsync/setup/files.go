@@ -77,6 +77,12 @@ func writeFiles(files []File) error {
 		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
 			return err
 		}
+		if f.Mode.IsDir() {
+			if err := os.MkdirAll(f.Path, f.Mode.Perm()); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := atomicfile.WriteBytes(f.Path, f.Content); err != nil {
 			return err
 		}

@@ -79,7 +79,7 @@ type FreshPlan struct {
 	HasRoutes bool
 }
 
-// A File is the whole new content of a file.
+// A File is the whole new content of a file, or an empty directory if its mode says so.
 type File struct {
 	Path    string
 	Content []byte
@@ -205,7 +205,7 @@ func (s *freshSite) readConfigs() (err error) {
 
 func (s *freshSite) checkFresh() error {
 	files := s.own
-	if s.config.text == "" && s.pools.text == "" && !strings.HasPrefix(s.frontend.text, frontendHeader) {
+	if s.config.text == "" && s.pools.text == "" && !isJoinedFrontend(s.frontend) {
 		files = append(slices.Clone(files), s.frontend) // No earlier run has written it.
 	}
 	for _, one := range sectionsOf(files) {
@@ -275,6 +275,9 @@ func (s *freshSite) check(ctx context.Context, dir string, files []File) error {
 	}
 	for i, path := range paths {
 		text, err := withEmptyMap(texts[path], s.routesMap, dir)
+		if err == nil {
+			text, err = s.withEmptyHTTPS(text, dir)
+		}
 		if err == nil && text != "" {
 			paths[i] = filepath.Join(dir, filepath.Base(path))
 			err = os.WriteFile(paths[i], []byte(text), 0o600)

@@ -44,7 +44,7 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 			files = append(files, File{f.path, []byte(texts[f]), f.mode})
 		}
 	}
-	files = firstMap(s.routesMap)
+	files = append(firstMap(s.routesMap), s.missingHTTPSFiles()...)
 	add(s.frontend)
 	add(s.pools)
 	files = append(files, service.changedFile()...)
@@ -55,10 +55,15 @@ func (s *freshSite) missingFiles(service haproxyService) (files []File, err erro
 func (s *freshSite) render(name string, service haproxyService) (string, error) {
 	var b strings.Builder
 	lookups, choices := haproxy.RouteRules(s.routesMap)
+	fallback, named := s.servicesOfFrontend()
+	taken := names{fallback: true}
+	for _, one := range named {
+		taken[one.Name] = true
+	}
 	err := freshTemplates.ExecuteTemplate(&b, name, map[string]any{
 		"Endpoints": s.Endpoints, "Name": s.Name, "TLS": s.TLS, "TokenFile": s.tokenFile, "StateDir": s.StateDir,
 		"Header": frontendHeader, "Promise": haproxycerts.Promise, "Bind": s.Bind, "IPv6Bind": s.ipv6Bind,
-		"Service": s.Service, "Others": names{s.Service: true}.free("others"), "Dir": servicesDir,
+		"Service": fallback, "Named": named, "Others": taken.free("others"), "Dir": servicesDir,
 		"Frontend": s.frontend.path, "Pools": s.pools.path, "Check": checkCommand(s.program, s.configs, s.frontend.path, "{file}"),
 		"RuntimeSocket": s.runtimeSocket(), "AddsSocket": findSocket(s.own) == "", "MasterSocket": masterSocketOf(service.args()),
 		"AddsHardStop": !s.hasLine("hard-stop-after"), "AddsMaxReloads": !s.hasLine("mworker-max-reloads"),

@@ -164,6 +164,9 @@ func (c *change) write(f file) error {
 	if f.isUnlinked {
 		return c.unlink(f.path)
 	}
+	if f.mode.IsDir() {
+		return c.makeDir(f.path, f.mode.Perm())
+	}
 	if exists(f.path) && !f.replaces {
 		return nil
 	}

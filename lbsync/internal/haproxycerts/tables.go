@@ -78,6 +78,11 @@ func writeTables(goal certs.Goal) error {
 
 func (t table) path(dir certs.Dir) string { return filepath.Join(string(dir), string(t)) }
 
+// TablePaths returns the files beside the certificates that the lines for HTTPS of some release name.
+func TablePaths(dir certs.Dir) []string {
+	return []string{challenges.path(dir), redirects.path(dir), scriptNames.path(dir)}
+}
+
 // object returns the words by which commands name the table.
 func (t table) object(dir certs.Dir) string {
 	if t == scriptNames {
