@@ -309,7 +309,7 @@ func TestOwnRuleIsReportedWhileItRuns(t *testing.T) {
 	s.shift(t, "blue")
 	const rule = "http-request deny if { hdr(host) a.test }"
 	s.edit(t, routetest.OwnRules, rule)
-	s.awaitAnswer(t, "a.test", "blue", route.Shadowed)
+	s.awaitAnswer(t, "a.test", "blue", route.Answered)
 	s.edit(t, rule, "")
 	s.awaitAnswer(t, "a.test", "blue", "")
 }

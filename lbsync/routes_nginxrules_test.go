@@ -184,7 +184,7 @@ func TestRouteThatNginxRefuses(t *testing.T) {
 func TestNginxReportsAShadowedRoute(t *testing.T) {
 	t.Parallel()
 	s := editedNginx(t, ";\n        location /own", " default_server; location /own")
-	s.Write(t, "conf.d/a.conf", "server { listen 127.0.0.1:"+s.Port+"; server_name a.test; return 200 own; }")
+	s.Write(t, "conf.d/a.conf", "server { listen 127.0.0.1:"+s.Port+"; server_name a.test; location ~ . { return 200 own; } }")
 	routetest.Set(t, s.client, "a.test", "web")
 	routetest.Set(t, s.client, "b.test", "web")
 	s.run(t)

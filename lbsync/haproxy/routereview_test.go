@@ -205,7 +205,9 @@ func TestRulesThatTakeARoute(t *testing.T) {
 				host, path, _ := strings.Cut(request, "/")
 				reaches = reaches || strings.HasPrefix(s.send(t, "/"+path, host), "green")
 			}
-			if fault := s.review(t); reaches == tt.want || (fault.Reason == route.Shadowed) != tt.want || !tt.want && fault.Reason != "" {
+			fault := s.review(t)
+			isTaken := fault.Reason == route.Shadowed || fault.Reason == route.Answered
+			if reaches == tt.want || isTaken != tt.want || !tt.want && fault.Reason != "" {
 				t.Errorf("requests reach the service: %v; review: %s", reaches, fault)
 			}
 		})

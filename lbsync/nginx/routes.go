@@ -54,7 +54,10 @@ func (d *Driver) withUnloaded(found route.Findings) route.Findings {
 	workers, all := findProcesses(d.main).workers, route.Findings{}
 	if len(workers) > 0 && maps.EqualFunc(workers, d.reviewed.workers, maps.Equal) {
 		for name, fault := range d.reviewed.findings {
-			all[name] = route.Fault{Reason: fault.Reason, Detail: "the files are corrected, but nginx has not loaded them; reload nginx"}
+			if fault.Reason != route.Answered {
+				fault.Detail = "the files are corrected, but nginx has not loaded them; reload nginx"
+			}
+			all[name] = fault
 		}
 	}
 	maps.Copy(all, found)

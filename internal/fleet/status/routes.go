@@ -70,7 +70,7 @@ func newRouteList(v *snapshot.Routes) *routeList {
 	found := findings{reports: l.reports}
 	for _, state := range RouteStates(&running) {
 		r := Route{RouteState: state, Health: found.add(state)}
-		if l.isFollowed(state) {
+		if l.isFollowed(state) && !state.Answered {
 			l.addLeads(&r, r.Target)
 		}
 		if len(r.Problems) > 0 {

@@ -14,6 +14,8 @@ type RouteState struct {
 	// Target is the registry's. It is zero if that is invalid, or if only load balancers have the route.
 	Target   route.Target `json:"target"`
 	FromHost bool         `json:"from_host,omitempty"`
+	// Answered is true if a rule of the operator's responds to its requests on each load balancer that has it.
+	Answered bool `json:"answered,omitempty"`
 	// Balancers are those that report no problem with it.
 	Balancers []string `json:"balancers"`
 	// Problems leave out a load balancer whose limits withhold the route, unless the route has no other.
@@ -58,6 +60,7 @@ func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.
 		s.Problems = []RouteFault{{Fault: e.Fault}}
 	}
 	var withheld []RouteFault
+	answering := 0
 	for i, r := range v.Reports {
 		state := reported[i][e.Name]
 		if state.Reason.IsWarning() { // It hides no other problem.
@@ -72,6 +75,9 @@ func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.
 		}
 		switch {
 		case e.Target == route.Target{} && p.Serves == route.Target{}:
+		case r.AnswersItself(e.Name) && r.Error == "" && state.Reason == "":
+			s.Balancers = append(s.Balancers, p.Balancer)
+			answering++
 		case isAboutToServe(r, p) && isServed(v, e.Route):
 		case p.Reason == "", p.Reason == route.NotChecked:
 			s.Balancers = append(s.Balancers, p.Balancer)
@@ -84,6 +90,7 @@ func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.
 	if len(s.Balancers)+len(s.Problems) == 0 {
 		s.Problems = withheld
 	}
+	s.Answered = answering > 0 && answering == len(s.Balancers)+len(s.Problems)
 	return s
 }
 

@@ -85,6 +85,9 @@ func (one *side) add(b *hoststate.Balancer, takesRoutes bool) {
 
 // countedHealth returns the worst that was counted for a service with clients of a route.
 func (s *Status) countedHealth(r *Route) (health Health, note string) {
+	if r.Answered {
+		return OK, ""
+	}
 	health, target := OK, r.Shown()
 	for _, name := range [...]string{target.First, target.Second} {
 		if one := s.sides[name]; one != nil && one.health.Rank() > health.Rank() && s.routes.getsClients(target, name) {

@@ -34,6 +34,8 @@ const (
 	Refused       Reason = "refused"
 	UnsafeRule    Reason = "unsafe_rule"
 	NameLeaks     Reason = "name_leaks"
+	// Answered is no problem: a rule for the name responds to all its requests, so none needs a host.
+	Answered Reason = "answered"
 )
 
 // IsWarning reports whether a load balancer serves the route as it is written all the same.
@@ -54,6 +56,7 @@ var sentences = map[Reason]string{
 	OldWorkers:     "an old worker may still use the previous route for its open connections",
 	NotApplied:     "lbsync failed to apply routes: %s",
 	Shadowed:       "the load balancer's own configuration takes all its requests: %s",
+	Answered:       "the load balancer's own rule at %s answers all its requests",
 	SharesIgnored:  "the load balancer cannot keep its shares: %s",
 	Refused:        "the load balancer refuses it: %s",
 	UnsafeRule:     "a request can bypass an access rule and match the route: %s",
@@ -80,7 +83,7 @@ func (f Fault) String() string {
 
 // IsFinding reports whether the fault is one of [Findings].
 func (f Fault) IsFinding() bool {
-	return f.Reason.IsWarning() || slices.Contains([]Reason{Shadowed, SharesIgnored, Refused}, f.Reason)
+	return f.Reason.IsWarning() || slices.Contains([]Reason{Shadowed, SharesIgnored, Refused, Answered}, f.Reason)
 }
 
 // Findings are what a load balancer and the operator's own configuration of it do to single routes of a [Table]. As an error they say that

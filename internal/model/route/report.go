@@ -50,6 +50,8 @@ type Report struct {
 	// unless a previous route stays. MoreProblems counts those that have no room.
 	Problems     []State `json:"problems,omitempty"`
 	MoreProblems int     `json:"more_problems,omitempty"`
+	// Answered has the place of the rule for the first [MaxProblems] routes that are [Answered]. Old programs do not set it.
+	Answered map[Name]string `json:"answered,omitempty"`
 	// Answers are by the ids of the open questions. Each was read back from the load balancer after the question had arrived, and the file
 	// for its next start says the same. An answer without a fault is the end of a wait.
 	Answers map[string]State `json:"answers,omitempty"`
@@ -132,6 +134,9 @@ func (r Report) Check(route Route) Fault {
 	}
 	return route.HealthFault(r.ReadinessOf)
 }
+
+// AnswersItself reports whether a rule of the operator's responds to all requests of a route.
+func (r Report) AnswersItself(name Name) bool { return r.Answered[name] != "" }
 
 // FaultOf returns that of a name among the problems.
 func (r Report) FaultOf(name Name) Fault {

@@ -28,6 +28,8 @@ type State struct {
 	// Target is that of its route; zero if it has none. With a fault it may be an earlier one.
 	Target Target `json:"target,omitzero"`
 	Fault
+	// IsAnswered is true in an answer if a route with the name is [Answered], or would be.
+	IsAnswered bool `json:"answered,omitempty"`
 }
 
 // Resolve returns the table that follows a previous one, and the names for which it differs from the registry, sorted.
@@ -41,7 +43,7 @@ func Resolve(from Registry, previous Table, b Balancer) (next Table, problems []
 			next = append(next, Rule{r, b.effective(r.Target, had)})
 		}
 		if fault != (Fault{}) {
-			problems = append(problems, State{name, r.Target, fault})
+			problems = append(problems, State{Name: name, Target: r.Target, Fault: fault})
 		}
 	}
 	keep := func() {

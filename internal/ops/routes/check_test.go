@@ -147,7 +147,9 @@ func TestWhichObjectionsAreWaitedOut(t *testing.T) {
 			s.publish(tt.balancers...)
 			c := s.start("set a.test green " + tt.flags)
 			time.Sleep(3 * time.Second)
-			s.wantRoutes(nil)
+			if target, isSet := s.routes()["a.test"]; isSet {
+				s.Errorf("the route leads to %s already", target)
+			}
 			s.publish(lb1)
 			for _, other := range tt.balancers[1:] {
 				s.answer(other, "", route.OtherDomain)

@@ -30,6 +30,8 @@ func judge(b route.Report, question string, wanted route.Route) wait.Answer {
 		return wait.Answer{Outcome: wait.Unrelated, Text: "does not publish this route: " + answer.String()}
 	case slices.Contains(lastingReasons, answer.Reason):
 		return wait.Answer{Outcome: wait.Refused, Text: answer.String()}
+	case answer.Reason == route.Answered && answer.Target == wanted.Target:
+		return wait.Answer{Outcome: wait.Met, Text: fmt.Sprintf("has the route, but no visitor reaches %s: %s", wanted.Target, answer)}
 	case blocks(b, answer.Fault):
 		return wait.Answer{Outcome: wait.Stalled, Text: answer.String()}
 	case answer.Target != wanted.Target:

@@ -26,6 +26,9 @@ type waiter struct {
 	wanted route.Route // without a target for a removal
 
 	checks *wait.Checks
+	// inquiry is the id of the question whether rules answer the name, and inquiries has its key.
+	inquiry   string
+	inquiries wait.Questions
 	// serving are the load balancers of the services with a share.
 	serving []hoststate.Balancer
 }
@@ -34,6 +37,7 @@ func (o Operator) newWaiter(ctx context.Context, name route.Name, target route.T
 	return &waiter{
 		Operator: o, Rollout: o.Follow(ctx, reports.Routes, cmp.Or(o.Wait, firstCheckWait), name.Key(), dirs.Checks),
 		wanted: route.Route{Name: name, Target: target}, checks: wait.NewChecks(o.Source, o.Wait),
+		inquiry: drain.NewID(), inquiries: wait.Questions{Client: o.Client},
 	}
 }
 
@@ -48,6 +52,7 @@ func (w *waiter) read(ctx context.Context) (*snapshot.Routes, error) {
 
 // awaitReady returns a state in which the route passes all checks.
 func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes, err error) {
+	defer w.inquiries.Withdraw(ctx, time.Second)
 	var o objection
 	check := func(ctx context.Context) (bool, error) {
 		next, err := w.read(ctx)
@@ -79,6 +84,9 @@ func (w *waiter) awaitReady(ctx context.Context, force bool) (v *snapshot.Routes
 // objection returns why the route should not be written now. The hosts are asked only once the load balancers are ready.
 func (w *waiter) objection(ctx context.Context, v *snapshot.Routes) (objection, error) {
 	found, err := w.object(ctx, v, w.wanted, w.Wait > 0)
+	if err == nil && found.text != "" && w.isAnswered(ctx, v) {
+		found = objection{}
+	}
 	if err != nil || found.text != "" {
 		return found, err
 	}

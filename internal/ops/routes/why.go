@@ -154,6 +154,9 @@ func decide(b route.Report, entries route.Entries, req Request, pools []hoststat
 func problemsUpTo(b route.Report, entries route.Entries, req Request, rule route.Rule) (problems []route.State) {
 	for name := range route.Candidates(req.Host, req.Path) {
 		fault := b.FaultOf(name)
+		if fault.Reason == "" && b.AnswersItself(name) {
+			fault = route.Fault{Reason: route.Answered, Detail: b.Answered[name]}
+		}
 		e, found := entries.Find(name)
 		if found && fault.Reason == "" {
 			fault = b.Limits.Apply(e).Fault

@@ -103,7 +103,7 @@ func (c *Config) Review(table route.Table) route.Findings {
 			winner, _ := table.Match(b.name, b.path)
 			return winner.Name == rule.Name
 		})
-		if r.fault.Reason != "" {
+		if r.fault.Reason != "" && (r.fault.Reason != route.Answered || i < 0) {
 			findings[rule.Name] = r.fault
 		} else if i >= 0 {
 			findings[rule.Name] = route.Fault{Reason: route.UnsafeRule, Detail: r.bypasses[i].detail}
@@ -114,11 +114,12 @@ func (c *Config) Review(table route.Table) route.Findings {
 }
 
 func (c *Config) review(r route.Route) review {
-	if detail := c.shadow(r); detail != "" {
-		return review{fault: route.Fault{Reason: route.Shadowed, Detail: detail}}
+	found := review{fault: c.shadow(r)}
+	if found.fault.Reason == route.Shadowed {
+		return found
 	}
-	found := review{bypasses: c.bypasses(r)}
-	if r.Target.Share > 0 && r.Target.Share < 100 {
+	found.bypasses = c.bypasses(r)
+	if found.fault.Reason == "" && r.Target.Share > 0 && r.Target.Share < 100 {
 		found.fault = c.sharesFault
 	}
 	return found

@@ -81,22 +81,32 @@ func TestRulesThatTakeARoute(t *testing.T) {
 	t.Parallel()
 	const setHost, byVariable = "http-request set-var(txn.h) hdr(host)", "use_backend blue if { var(txn.h) -m str admin.test }"
 	expect(t, route.Shadowed, map[string]site{
-		"by name":            {after: "use_backend blue" + ifAdmin},
-		"a named ACL":        {after: "acl a hdr(host) x.test\nacl a hdr_beg(host) admin.\nuse_backend blue if a"},
-		"all other names":    {after: "use_backend blue unless { hdr(host) shop.test }"},
-		"beside port 80":     {after: "use_backend blue" + ifAdmin + "\nuse_backend web if { hdr(host) admin.test:80 } METH_POST"},
-		"a computed backend": {after: "use_backend %[req.hdr(host),field(1,.)]"},
-		"a variable":         {before: setHost, after: byVariable},
-		"a whole wildcard":   {route: "*.test", after: "use_backend blue if { hdr_end(host) .test }"},
-		"a whole path":       {route: "admin.test/api", after: "use_backend blue if { path /api } || { path_beg /api/ }"},
-		"one side of two":    {target: "blue=50 green=50", after: "use_backend blue"},
-		"a late redirect":    {more: "redirect prefix https://new.test" + ifAdmin},
-		"deny":               {before: "http-request deny" + ifAdmin},
-		"reject":             {before: "tcp-request content reject" + ifAdmin},
-		"return":             {before: "http-request return status 204" + ifAdmin},
-		"an early allow":     {before: "http-request allow" + ifAdmin},
-		"a later phase":      {after: "http-request allow if METH_POST\nuse_backend blue"},
+		"by name":               {after: "use_backend blue" + ifAdmin},
+		"a named ACL":           {after: "acl a hdr(host) x.test\nacl a hdr_beg(host) admin.\nuse_backend blue if a"},
+		"all other names":       {after: "use_backend blue unless { hdr(host) shop.test }"},
+		"beside port 80":        {after: "use_backend blue" + ifAdmin + "\nuse_backend web if { hdr(host) admin.test:80 } METH_POST"},
+		"a computed backend":    {after: "use_backend %[req.hdr(host),field(1,.)]"},
+		"a variable":            {before: setHost, after: byVariable},
+		"a whole wildcard":      {route: "*.test", after: "use_backend blue if { hdr_end(host) .test }"},
+		"a whole path":          {route: "admin.test/api", after: "use_backend blue if { path /api } || { path_beg /api/ }"},
+		"one side of two":       {target: "blue=50 green=50", after: "use_backend blue"},
+		"an early allow":        {before: "http-request allow" + ifAdmin},
+		"a later phase":         {after: "http-request allow if METH_POST\nuse_backend blue"},
+		"a denial of all":       {before: "http-request deny"},
+		"a redirect of all":     {before: "http-request redirect prefix https://new.test"},
+		"an unlisted name":      {before: "http-request deny unless { hdr(host) shop.test }"},
+		"a challenge":           {route: "admin.test/.well-known/acme-challenge", before: "http-request deny" + ifAdmin},
+		"answered only by HTTP": {before: "http-request deny" + ifAdmin + " !{ ssl_fc }", bind: ":80\nbind :443 ssl", after: "use_backend blue"},
 	})
+	expect(t, route.Answered, map[string]site{
+		"a late redirect": {more: "redirect prefix https://new.test" + ifAdmin},
+		"to the one name": {before: "http-request redirect prefix https://new.test unless { hdr(host) new.test }"},
+		"deny":            {before: "http-request deny" + ifAdmin},
+		"auth":            {before: "http-request auth" + ifAdmin},
+		"return":          {before: "http-request return status 204" + ifAdmin},
+		"a path":          {route: "admin.test/old", before: "http-request redirect location /new if { path_beg /old }"},
+	})
+	expect(t, route.UnsafeRule, map[string]site{"reject": {before: "tcp-request content reject" + ifAdmin}})
 	expect(t, "", map[string]site{
 		"no rules":               {},
 		"to the target":          {after: "use_backend green" + ifAdmin},

@@ -30,23 +30,42 @@ func (f fate) detail() string {
 	return f.taker.Place() + "; remove or narrow that rule, and reload HAProxy"
 }
 
-// shadow names the rule that takes all of a route's requests, or all that come by HTTPS. It returns "" if none is proven to.
-func (c *Config) shadow(r route.Route) string {
+// isAnswered reports whether the taker responds itself, and is meant for the route: it would not take the requests for any other name too.
+// A redirect of all other names to one is meant for each of them.
+func (f fate) isAnswered() bool {
+	if !slices.Contains([]action{deny, redirect, answer}, f.taker.action) {
+		return false
+	}
+	isCatchAll := f.taker.condition.holds(f.sample("unrelated.invalid", "/unrelated")) == yes
+	return !isCatchAll || f.taker.action == redirect && f.taker.condition.readsName()
+}
+
+// shadow names the rule that takes all of a route's requests, or all that come by HTTPS. It returns no fault if none is proven to.
+func (c *Config) shadow(r route.Route) route.Fault {
 	routed, unrouted := c.fates(c.routed, r), c.fates(c.unrouted, r)
 	all := slices.Concat(routed, unrouted)
 	i := slices.IndexFunc(routed, fate.isTaken)
 	switch {
 	case routed == nil, slices.ContainsFunc(routed, func(f fate) bool { return f.mayServe() && f.hasTLS() }):
-		return ""
+		return route.Fault{}
 	case slices.ContainsFunc(routed, fate.mayServe):
 		i = slices.IndexFunc(all, func(f fate) bool { return c.divertsHTTPS(f, r.Name) })
 	case i < 0 && !slices.ContainsFunc(unrouted, fate.mayServe): // All redirect to HTTPS.
 		i = slices.IndexFunc(all, fate.isTaken)
 	}
 	if i < 0 {
-		return ""
+		return route.Fault{}
 	}
-	return all[i].detail()
+	if all[i].isAnswered() && !r.Name.IsChallenge() {
+		other := slices.IndexFunc(all, func(f fate) bool {
+			return f.isTaken() && f.frontend.hasRoutes && !f.isAnswered() || c.divertsHTTPS(f, r.Name)
+		})
+		if other < 0 {
+			return route.Fault{Reason: route.Answered, Detail: all[i].taker.Place()}
+		}
+		i = other
+	}
+	return route.Fault{Reason: route.Shadowed, Detail: all[i].detail()}
 }
 
 // divertsHTTPS reports whether a listener is where visitors go for a name by HTTPS, and sends them to another backend. That backend may

@@ -39,6 +39,9 @@ type way struct {
 }
 
 func (s *site) review(rule route.Rule, table route.Table) route.Fault {
+	if answer := s.answerOf(rule.Name); answer != nil {
+		return route.Fault{Reason: route.Answered, Detail: Place(answer)}
+	}
 	ways, obstacle := s.waysOf(rule.Name)
 	if obstacle != "" {
 		return route.Fault{Reason: route.Shadowed, Detail: obstacle}

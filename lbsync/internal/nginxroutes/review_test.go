@@ -101,7 +101,7 @@ func TestShadowedAsNginxHasIt(t *testing.T) {
 				isReached = isReached || b.Get(t.Context(), strings.Replace(string(tt.name), "*", label, 1)+rest) == "routed"
 			}
 		}
-		if fault := review(t, tt.http, tt.name, "web"); (fault.Reason == route.Shadowed) == isReached {
+		if fault := review(t, tt.http, tt.name, "web"); (fault.Reason == route.Shadowed || fault.Reason == route.Answered) == isReached {
 			t.Errorf("%s in %s: reached is %v, and the fault %q", tt.name, tt.http, isReached, fault)
 		}
 	}
@@ -126,8 +126,12 @@ func TestOtherFindings(t *testing.T) {
 		{"map $http_host $no { a.test $outside; }" + within + "if ($no) { return 403; }" + root, "web", route.UnsafeRule},
 		{"map $http_host $realm { default off; ~^a Staff; }" + within + "auth_basic $realm;" + root, "web", route.UnsafeRule},
 		{"map $http_host $no { default 1; a.test 0; }" + within + "if ($no) { return 403; }" + root, "web", ""},
-		{within + "if ($host = a.test) { return 403; }" + root, "web", route.Shadowed},
-		{within + "if ($host ~ ^a) { return 403; }" + root, "web", ""},
+		{within + "if ($host = a.test) { return 403; }" + root, "web", route.Answered},
+		{within + "if ($host ~ ^a) { rewrite ^ https://b.test permanent; }" + root, "web", route.Answered},
+		{within + `if ($rollcall_route = "") { set $rollcall_route web; } if ($host = a.test) { return 301 //b; }` + root, "web", route.Answered},
+		{within + "if ($host = a.test) { return 301 https://$host$request_uri; }" + root, "web", route.Shadowed},
+		{within + "return 503;" + root, "web", route.Shadowed},
+		{within + "if ($host != b.test) { return 403; }" + root, "web", ""},
 		{within + "if ($http_host = b.test) { return 403; }" + root, "web", ""},
 		{within + "if ($http_host = a.test) { return 301 https://b.test; }" + root, "web", ""},
 		{within + "if ($http_host = a.test) { set $ok 1; } if ($ok != 1) { return 403; }" + root, "web", ""},

@@ -160,7 +160,7 @@ func (o *FileOutlet) Confirm(seen live.Observation) {
 	if o == nil {
 		return
 	}
-	err := o.target.CheckRules()
+	err := o.checkRules()
 	findings, isOfRoutes := errors.AsType[route.Findings](err)
 	if isOfRoutes {
 		err = nil
@@ -177,6 +177,16 @@ func (o *FileOutlet) Confirm(seen live.Observation) {
 		o.Router.first.confirm(o.taken)
 	}
 	o.Router.Wake()
+}
+
+// checkRules has the driver review the routes, and the names that somebody asks for.
+func (o *FileOutlet) checkRules() error {
+	table := o.taken.withAsked(o.table)
+	if len(table) > len(o.table) {
+		o.target.SetRoutes(table)
+		defer o.target.SetRoutes(o.table)
+	}
+	return o.target.CheckRules()
 }
 
 // IsAwaited reports whether somebody waits for routes that need a reload.

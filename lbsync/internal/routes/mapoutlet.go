@@ -119,7 +119,7 @@ func (o *mapOutlet) apply(ctx context.Context, plan *routePlan) outcome {
 	}
 	o.plan, o.isNew, o.result = plan, false, outcome{done: err == nil, isBehind: isBehind, err: err}
 	if reviewer, ok := o.routes.(routeReviewer); ok {
-		o.result.findings, o.result.direct = reviewer.Review(plan.table), reviewer.DirectServices()
+		o.result.findings, o.result.direct = reviewer.Review(plan.withAsked(plan.table)), reviewer.DirectServices()
 	}
 	return o.result
 }

@@ -72,7 +72,10 @@ func (r *reporter) publish(plan *routePlan, result outcome, stopped bool) {
 	next.RoutesOnly = r.direct != nil && !r.direct[route.AnyService] && next.Error == ""
 	next.DeadEnd = next.RoutesOnly && !hasBackend(r.direct)
 	next.Direct = slices.DeleteFunc(append([]string{route.AnyService}, plan.services...), func(name string) bool { return !r.direct[name] })
-	problems := slices.Concat(plan.problems, plan.statesOf(r.findings))
+	next.Answered = plan.answered(r.findings)
+	problems := slices.DeleteFunc(slices.Concat(plan.problems, plan.statesOf(r.findings)), func(p route.State) bool {
+		return p.Reason == route.Answered || p.Reason == route.UnknownService && next.AnswersItself(p.Name)
+	})
 	for _, isServed := range []bool{true, false} {
 		for _, p := range problems {
 			switch {
@@ -134,12 +137,19 @@ func answers(plan *routePlan, result outcome) map[string]route.State {
 	for id, name := range plan.from.Questions {
 		rule, _ := plan.table.Find(name)
 		state := route.State{Name: name, Target: rule.Target, Fault: plan.faultOf(name)}
-		switch finding := result.findings[name]; {
-		case state.Reason != "":
-		case finding.Reason != "" && !finding.Reason.IsWarning():
+		finding := result.findings[name]
+		state.IsAnswered = plan.isAnswered(name, finding)
+		if rule.Name == "" && finding.Reason != route.Refused { // It was reviewed as if it had a route.
+			finding = route.Fault{}
+		}
+		switch {
+		case state.Reason != "" && !state.IsAnswered:
+		case finding.Reason != "" && !finding.Reason.IsWarning() && !state.IsAnswered:
 			state.Fault = finding
 		case result.isBehind != nil && result.isBehind(name):
-			state.Reason = route.OldWorkers
+			state.Fault = route.Fault{Reason: route.OldWorkers}
+		case state.IsAnswered:
+			state.Fault = finding
 		default:
 			state.Fault = rule.HealthFault(plan.readinessOf)
 		}
@@ -188,7 +198,7 @@ func (r *reporter) logChanges(plan *routePlan) {
 		}
 		if rule.Name == "" {
 			r.log.Info("route removed", "route", string(name))
-		} else if reason := r.findings[name].Reason; reason == "" || reason.IsWarning() {
+		} else if reason := r.findings[name].Reason; reason == "" || reason == route.Answered || reason.IsWarning() {
 			r.log.Info("route applied", "route", string(name), "target", rule.Target.String(), "serves", cmp.Or(rule.To.String(), "503"))
 		}
 	}
