@@ -5,7 +5,9 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/live"
 )
@@ -20,6 +22,8 @@ type adapter struct {
 	HiddenWatcher
 	routeRenderer
 	counter TrafficCounter // nil if the balancer counts nothing
+	// rules are the operator's, as of the latest Sync. Any goroutine may read them.
+	rules *atomic.Pointer[reports.Rules]
 }
 
 // A routeRenderer is a [Driver] that renders routes into its file.
@@ -38,6 +42,7 @@ func newAdapter(conf *Target) adapter {
 		conf: conf, RestartDetector: optional[RestartDetector](conf, noop{}), Binder: optional[Binder](conf, noop{}),
 		HealthKeeper: optional[HealthKeeper](conf, noop{}), Cutter: optional[Cutter](conf, noop{}), HiddenWatcher: optional[HiddenWatcher](conf, noop{}),
 		routeRenderer: optional[routeRenderer](conf, noop{}), counter: optional[TrafficCounter](conf, nil),
+		rules: new(atomic.Pointer[reports.Rules]),
 	}
 }
 
@@ -77,7 +82,11 @@ func (a adapter) Sync(ctx context.Context, goal live.Goal, only []string) live.O
 	if a.conf.LimitSync != nil && only != nil {
 		a.conf.LimitSync(only)
 	}
-	return observationOf(a.conf.Driver.Sync(ctx, goal.Text))
+	seen := observationOf(a.conf.Driver.Sync(ctx, goal.Text))
+	if a.conf.OwnRules != nil {
+		a.rules.Store(a.conf.OwnRules())
+	}
+	return seen
 }
 
 // observationOf returns the one state that a result stands for, and its evidence.

@@ -7,6 +7,7 @@ import (
 	"regexp"
 
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
@@ -198,6 +199,8 @@ type Target struct {
 	FindClashes func(ctx context.Context, written []string) map[string]string
 	// Clashes are the services among those, whether or not they are left in Services. No route leads to them.
 	Clashes map[string]string
+	// OwnRules summarizes the operator's rules that the balancer runs, and is called after each Sync. It may be nil, and so may its result.
+	OwnRules func() *reports.Rules
 	// IncludeHint tells the operator how the balancer loads lbsync's file together with one of the operator's.
 	IncludeHint string
 	// Hints are for mistakes in templates.

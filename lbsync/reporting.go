@@ -56,11 +56,13 @@ func (s *Syncer) newReporting(cfg *config.Config, o Options) reporting {
 		if site == "" {
 			r.Back, r.Routed = s.follower.Back, map[string]bool{}
 			r.HTTPS = map[string]bool{}
+			r.Rules = map[string]func() *reports.Rules{}
 			r.Newer = s.follower.Newer
 			s.follower.WatchNewer(changed)
 			for _, t := range s.targets {
 				r.Routed[t.conf.Config] = t.router != nil
 				r.HTTPS[t.conf.Config] = t.loop.certs.installer != nil
+				r.Rules[t.conf.Config] = t.driver.rules.Load
 			}
 		} else {
 			r.Log = r.Log.With("site", "remote")

@@ -73,6 +73,7 @@ import (
 	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/haproxycerts"
 	"rollcall/lbsync/internal/haproxyconf"
+	"rollcall/lbsync/internal/ownrules"
 	"rollcall/lbsync/internal/rejection"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
@@ -139,6 +140,7 @@ type Driver struct {
 	servingPID int
 	sighting   sighting
 	stray      strayWatch
+	rules      ownrules.Cache
 	// reloadFailed is true after a reload command that failed.
 	reloadFailed bool
 	reloads      haproxycerts.Reloads
@@ -185,6 +187,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Settings:      &d.resolver,
 		Certificates:  d.newOutlet(),
 		ForReload:     d.forReload,
+		OwnRules:      d.ownRules,
 		Listeners:     d.listeners,
 		Stray:         d.stray.get,
 		OperatorFiles: d.operatorFilesOnDisk(),

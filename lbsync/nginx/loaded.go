@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"rollcall/internal/model/reports"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
+	"rollcall/lbsync/internal/ownrules"
 )
 
 // A loadedConfig is what matters of the configuration that a worker runs, to tell where it may send requests.
@@ -33,6 +35,8 @@ type loadedConfig struct {
 	files [][]byte
 	// targets are those of [nginxroutes.Targets].
 	targets map[string]bool
+	// rules are the operator's own.
+	rules *reports.Rules
 	// lacksOwn is true if it provably does not include lbsync's file.
 	lacksOwn bool
 	// users are the IDs that the workers run as.
@@ -60,6 +64,7 @@ func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedC
 	c := &loadedConfig{
 		files: files, exact: exact, foreign: map[netip.AddrPort]bool{},
 		multiplexes: all.Unread, keepsClients: all.Unread, targets: nginxroutes.Targets(all), binds: all.Unread,
+		rules: ownrules.OfNginx(all),
 	}
 	for _, file := range files {
 		c.upstreams = append(c.upstreams, upstreamsOf(file)...)

@@ -38,6 +38,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/nginxcerts"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/ownrules"
 	"rollcall/lbsync/lint"
 	"rollcall/lbsync/timing"
 )
@@ -77,6 +78,7 @@ type Driver struct {
 	workers  workerTable
 	routes   route.Table // for the next rendering
 	reviewed review
+	rules    ownrules.Cache
 	keyLimit int // an index of keyLimits
 	outlet   *nginxcerts.Outlet
 	// knowsSticky is nil until nginx has been asked.
@@ -117,6 +119,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		FindClashes:   d.findClashes,
 		SetServices:   d.setServices,
 		Settings:      settings,
+		OwnRules:      d.ownRules,
 		Listeners:     d.listeners,
 		OperatorFiles: d.operatorFiles(),
 		Stray:         d.workers.masters.strayReason,

@@ -198,7 +198,8 @@ type Balancer struct {
 	Since   time.Time `json:"-"`
 	// SettingsFault says which of its settings lbsync cannot use.
 	SettingsFault string `json:"-"`
-	// Newer and MoreNewer are those of its [reports.Member].
+	// Rules, Newer and MoreNewer are those of its [reports.Member].
+	Rules     *reports.Rules   `json:"-"`
 	Newer     []reports.Change `json:"-"`
 	MoreNewer int              `json:"-"`
 	// Keys say that it exists. Its reports come last.
@@ -221,7 +222,7 @@ func (r *reported) balancers() []Balancer {
 	for i, e := range r.roster {
 		all[i] = Balancer{
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
-			SettingsFault: e.SettingsFault, Newer: e.Newer, MoreNewer: e.MoreNewer,
+			SettingsFault: e.SettingsFault, Newer: e.Newer, MoreNewer: e.MoreNewer, Rules: e.Rules,
 		}
 		all[i].Keys = append(all[i].Keys, r.topicKeys(e.Member)...)
 	}

@@ -88,6 +88,7 @@ func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 	}
 	s.addRoutes()
 	s.addServiceSettings()
+	s.addRuleDifferences()
 	s.addJoined(c.Machines, c.Tokens)
 	s.addTroubles()
 	s.addDuplicateNames()

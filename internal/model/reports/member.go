@@ -40,6 +40,8 @@ type Member struct {
 	Clone bool `json:"clone,omitempty"`
 	// SettingsFault says which of its settings lbsync cannot use, such as a line of lbsync.yaml. Old programs do not set it.
 	SettingsFault string `json:"settings_fault,omitempty"`
+	// Rules is nil if they are not known. Old programs do not set it.
+	Rules *Rules `json:"rules,omitempty"`
 	// Newer lists changes that its lbsync keeps although the registry lacks them, and MoreNewer counts the rest. Old programs set neither.
 	Newer     []Change `json:"newer,omitempty"`
 	MoreNewer int      `json:"more_newer,omitempty"`

@@ -127,6 +127,7 @@ var groups = []struct {
 	{podMutants, podTests},
 	{joinedNginxMutants, joinedNginxTests},
 	{sharedMutants, sharedTests},
+	{ownRulesMutants, ownRulesTests},
 	{remoteMutants, remoteTests},
 	{uiMutants, uiTests},
 	{startingMutants, startingTests},

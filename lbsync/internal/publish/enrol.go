@@ -59,6 +59,9 @@ func (r *Reporter) describe(m *reports.Member, prefixes []string, list []reports
 	m.HTTPS = r.HTTPS[m.Config]
 	m.SettingsFault = r.settingsFault()
 	m.Newer, m.MoreNewer = r.newer()
+	if rules := r.Rules[m.Config]; rules != nil {
+		m.Rules = rules()
+	}
 }
 
 // writeMember writes one member.

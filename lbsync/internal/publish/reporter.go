@@ -41,6 +41,8 @@ type Reporter struct {
 	Routed map[string]bool
 	// HTTPS has the files of those that report on certificates for visitors.
 	HTTPS map[string]bool
+	// Rules supply [reports.Member].Rules, by file. They may be missing.
+	Rules map[string]func() *reports.Rules
 	// Newer supplies [reports.Member].Newer. It may be nil.
 	Newer func() []reports.Change
 	// Reports returns the reports as they are now. The next call may overwrite them, and their Hosts.
