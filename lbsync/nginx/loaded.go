@@ -6,9 +6,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync/internal/nginxconf"
+	"rollcall/lbsync/internal/nginxlocations"
 	"rollcall/lbsync/internal/nginxroutes"
 	"rollcall/lbsync/internal/ownrules"
 )
@@ -27,6 +29,9 @@ type loadedConfig struct {
 	// multiplexes is true if one client connection may stand for several requests to upstreams, at the same time or one after the other,
 	// or if data from an upstream need not be a response.
 	multiplexes bool
+	// settleTime is not zero if lbsync's own locations pass each request on as it arrives. An old worker then closes its idle clients within
+	// that time, and afterwards has a connection to an upstream for each request, whatever the protocols are.
+	settleTime time.Duration
 	// keepsClients is true if a client of an old worker may send another request after a response.
 	keepsClients bool
 	// binds is true if it may choose the source address for upstreams, and hasUDP if it may pass UDP to some.
@@ -47,7 +52,8 @@ type loadedConfig struct {
 
 var (
 	redirectWords  = regexp.MustCompile(`(?:^|[\s;{}])(?:auth_request|error_page|internal|location\s+@\S*)[\s;{]`)
-	multiplexWords = regexp.MustCompile(`(?:^|[\s;{}])(?:http2|http3|quic|keepalive_min_timeout|grpc_pass|ssi|slice|mirror|post_action|` +
+	protocolWords  = regexp.MustCompile(`(?:^|[\s;{}])(?:http2|keepalive_min_timeout|grpc_pass)[\s;{]`)
+	multiplexWords = regexp.MustCompile(`(?:^|[\s;{}])(?:http3|quic|ssi|slice|mirror|post_action|` +
 		`add_(?:before|after)_body|\w+_(?:cache|store|ignore_client_abort)|proxy_ssl|\w+_pass\s+["']?(?:https|suwsgi|\$)\S*|` +
 		`\w+_by_lua\w*|js_\w+|perl\w*)[\s;{]`)
 	bindWords = regexp.MustCompile(`_bind\s`)
@@ -69,7 +75,9 @@ func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedC
 	for _, file := range files {
 		c.upstreams = append(c.upstreams, upstreamsOf(file)...)
 	}
+	var hasProtocols, hasOwnLocations bool
 	for _, one := range all.Files {
+		hasOwnLocations = hasOwnLocations || strings.HasPrefix(one.Text, nginxlocations.Header)
 		whole := []byte(one.Text)
 		if slices.ContainsFunc(files, func(file []byte) bool { return bytes.Equal(file, whole) }) {
 			whole = serverLine.ReplaceAll(whole, nil) // There may be thousands.
@@ -80,12 +88,33 @@ func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedC
 		}
 		text := harmlessCaches.ReplaceAll(comment.ReplaceAll(whole, nil), nil)
 		c.multiplexes = c.multiplexes || multiplexWords.Match(text)
+		hasProtocols = hasProtocols || protocolWords.Match(text)
 		c.keepsClients = c.keepsClients || bytes.Contains(text, []byte("keepalive_min_timeout"))
 		c.binds = c.binds || bindWords.Match(text)
 		c.hasUDP = c.hasUDP || udpWords.Match(text)
 		c.redirects = c.redirects || redirectWords.Match(ownLocations.ReplaceAll(text, nil))
 	}
+	if hasOwnLocations && !c.multiplexes {
+		c.settleTime = settleTimeOf(all)
+	}
+	c.multiplexes = c.multiplexes || hasProtocols
 	return c
+}
+
+// settleTimeOf returns [loadedConfig].settleTime for a configuration with lbsync's locations.
+func settleTimeOf(all *nginxconf.Config) time.Duration {
+	const closeTime = time.Second
+	var kept time.Duration
+	for _, d := range all.Main.All() {
+		switch {
+		case len(d.Words) < 2:
+		case d.Name() == "keepalive_min_timeout":
+			kept = max(kept, nginxconf.Timeout(d.Words[1]))
+		case d.Name() == "proxy_request_buffering" && d.Words[1] == "on", d.Name() == "limit_req": // A request may wait without a host.
+			return 0
+		}
+	}
+	return kept + closeTime
 }
 
 var serverLine = regexp.MustCompile(`(?m)^    server [0-9\[][^;\n]*;`)

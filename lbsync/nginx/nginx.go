@@ -15,7 +15,8 @@
 //
 // A drain waits for the old workers that can still reach its host. A worker with an idle client can reach all hosts of its file, one with an
 // unanswered request those of that upstream, and one with only started responses and WebSockets none. Directives that can start further
-// requests, such as http2, auth_request or mirror, widen that. Modules other than Lua, njs and Perl are not recognized.
+// requests, such as http2, auth_request or mirror, widen that. With lbsync's own locations, the protocols do so only until
+// the idle clients have closed. Modules other than Lua, njs and Perl are not recognized.
 //
 // The open source nginx has no slow start and no drain. Slow start is ignored. A server that drains is marked as down,
 // which lets its open requests end.

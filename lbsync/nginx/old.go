@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"rollcall/internal/base/smallfile"
 	"rollcall/internal/model/route"
@@ -146,6 +147,7 @@ type worker struct {
 	unknown bool // whether it was old when lbsync started
 
 	// The rest is for an old worker.
+	oldSince time.Time               // the first poll
 	reach    map[netip.AddrPort]bool // where it may still connect; nil before the first poll
 	anywhere bool                    // whether it may connect to other addresses, too
 	sealed   bool                    // whether none of its clients can begin another request
@@ -182,6 +184,7 @@ func (w *worker) poll(sockets map[procs.Inode]int, readNetwork func() (procs.Net
 	isFirst := w.reach == nil
 	w.streaming = false
 	if isFirst {
+		w.oldSince = time.Now()
 		w.reach, w.anywhere = w.config.servers(), !w.config.exact
 	}
 	if sockets == nil {
@@ -233,13 +236,14 @@ func (w *worker) narrow() {
 			waiting[c.Remote] = true
 		}
 	}
-	if upstreams.answered > clients.answered { // nginx has not passed some response on, and may still reject it.
+	hasSettled := w.config.settleTime > 0 && time.Since(w.oldSince) >= w.config.settleTime
+	if upstreams.answered > clients.answered && !hasSettled { // nginx has not passed some response on, and may still reject it.
 		waiting = all
 	}
 	w.streaming = clients.answered == clients.all && clients.all <= upstreams.answered
 	switch {
-	case clients.all != upstreams.all:
-	case w.config.multiplexes && (clients.tunnels < clients.all || upstreams.tunnels < upstreams.all):
+	case clients.all > upstreams.all, clients.all < upstreams.all && !hasSettled:
+	case w.config.multiplexes && !hasSettled && (clients.tunnels < clients.all || upstreams.tunnels < upstreams.all):
 	case len(waiting) > 0 && (w.config.redirects || w.anywhere):
 		w.sealed = true
 	default:

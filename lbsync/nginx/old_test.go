@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rollcall/internal/model/route"
+	"rollcall/lbsync/internal/nginxlocations"
 	"rollcall/lbsync/internal/procs"
 )
 
@@ -175,5 +176,36 @@ func TestNoCutOfAnAddressOfOthers(t *testing.T) {
 	}
 	if _, err := w.cut(os.Getpid(), web2); err != nil {
 		t.Error(err)
+	}
+}
+
+// With lbsync's own locations, two streams of one HTTP/2 client hold up other hosts only until the idle clients have closed.
+func TestOldWorkerWithOwnLocationsSettles(t *testing.T) {
+	const joined = nginxlocations.Header + "http2 on; keepalive_min_timeout 5s;"
+	stream := conn{Conn: procs.Conn{Remote: chat, Outgoing: true}, answered: true}
+	for name, tt := range map[string]struct {
+		config  string
+		age     time.Duration
+		clients int
+		isFree  bool
+	}{
+		"settled":             {joined, 7 * time.Second, 1, true},
+		"too early":           {joined, 4 * time.Second, 1, false},
+		"a client is reading": {joined, time.Hour, 3, false},
+		"buffered uploads":    {joined + "proxy_request_buffering on;", time.Hour, 1, false},
+		"a cache":             {joined + "proxy_cache one;", time.Hour, 1, false},
+		"imported":            {"http2 on;", time.Hour, 1, false},
+	} {
+		w := &worker{config: newLoadedConfig([][]byte{[]byte(twoUpstreams)}, true, configOf(t, tt.config))}
+		w.oldSince = time.Now().Add(-tt.age)
+		w.reach = w.config.servers()
+		w.conns = map[procs.Inode]conn{100: stream, 101: stream}
+		for i := range tt.clients {
+			w.conns[procs.Inode(i)] = conn{answered: true}
+		}
+		w.narrow()
+		if (len(w.reach) == 0) != tt.isFree {
+			t.Errorf("%s: it may reach %v", name, sorted(w.reach))
+		}
 	}
 }

@@ -142,6 +142,9 @@ func (b *balancerRole) files(*enroll.Answer) []file {
 	for _, link := range b.plan.Remove {
 		files = append(files, file{path: link, isUnlinked: true})
 	}
+	if b.needsDropIn() {
+		files = append(files, file{path: nginxDropInPath, content: nginxDropIn, mode: publicMode})
+	}
 	for _, f := range b.plan.Files {
 		isEdit := f.Path == b.frontend() && exists(f.Path)
 		files = append(files, file{path: f.Path, content: string(f.Content), mode: f.Mode, replaces: true, keepsAccess: isEdit})

@@ -26,12 +26,38 @@ func (b *balancerRole) planProxy(ctx context.Context, fresh setup.Fresh) (*setup
 
 func (b *balancerRole) nginxFrontend() string { return b.path("etc/nginx/conf.d/frontend.conf") }
 
+const (
+	nginxDropInPath = "/etc/systemd/system/rollcall-lbsync.service.d/rollcall-nginx.conf"
+	nginxDropIn     = `# Written by "registry join". lbsync sees which hosts nginx's old workers are connected to, and can close such a connection.
+# Without that, one WebSocket to any host holds up every drain.
+[Service]
+CapabilityBoundingSet=CAP_SYS_PTRACE
+SystemCallFilter=pidfd_getfd
+`
+)
+
+// setsUpNginx reports whether this run is the first for an nginx. A later one leaves the operator's changes alone.
+func (b *balancerRole) setsUpNginx() bool {
+	return b.isNginx && slices.ContainsFunc(b.plan.Files, func(f setup.File) bool { return f.Path == b.etc("lbsync.yaml") })
+}
+
+// needsDropIn reports whether this run writes [nginxDropIn].
+func (b *balancerRole) needsDropIn() bool {
+	return b.setsUpNginx() && b.Root == "" && exists("/etc/systemd/system")
+}
+
 // startNginx restarts it at the first join: a reload cannot move a port from all addresses to one. It returns a function that fails
 // if nginx has exited.
 func (b *balancerRole) startNginx(ctx context.Context) (check func() error, err error) {
+	if b.needsDropIn() && b.hasUnit(ctx, service{unit: "rollcall-lbsync"}) {
+		b.say("lbsync may inspect nginx's connections, by %s.", nginxDropInPath)
+		if err := systemctl(ctx, "daemon-reload"); err != nil {
+			return nil, err
+		}
+	}
 	nginx := service{unit: "nginx", command: b.plan.Command, onChange: keep}
 	switch {
-	case slices.ContainsFunc(b.plan.Files, func(f setup.File) bool { return f.Path == b.etc("lbsync.yaml") }):
+	case b.setsUpNginx():
 		nginx.onChange = restart
 	case len(b.plan.Files) > 0 || b.opts.RealIP != "":
 		nginx.onChange = reload

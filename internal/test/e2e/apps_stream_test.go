@@ -23,7 +23,7 @@ func (s *appSite) streamAcrossReloads(t *testing.T) {
 	streams := []*appStream{openAppStream(t, lb.Port), openAppStream(t, lb.Port)}
 	idle := s.ours.hosts[slices.IndexFunc(s.ours.hosts, func(h *appHost) bool { return h.count(t, "/stream") == 0 })]
 
-	worker := workerOf(lb)
+	worker := s.firstWorker(t)
 	preview, _ := s.join(t, s.static.hosts[2], "preview")
 	defer stopJoinedAgent(t, preview)
 	worker = s.awaitReload(t, worker)
@@ -44,7 +44,9 @@ func (s *appSite) streamAcrossReloads(t *testing.T) {
 	}
 	for _, stream := range streams {
 		stream.wantWhole(t)
-		stream.wantNextPage(t)
+		if !isOldNginx(t) { // Its old workers close each connection after the response.
+			stream.wantNextPage(t)
+		}
 	}
 	visits := stopVisitors()
 	t.Log(visits)
@@ -56,11 +58,22 @@ func (s *appSite) streamAcrossReloads(t *testing.T) {
 // awaitReload waits until the first load balancer has replaced a worker, and returns the new one.
 func (s *appSite) awaitReload(t *testing.T, previous string) (worker string) {
 	t.Helper()
-	pollSlowly(t, time.Minute, "HAProxy reloads", func() bool {
-		worker = workerOf(s.balancers[0])
+	pollSlowly(t, time.Minute, "the load balancer reloads", func() bool {
+		worker = s.firstWorker(t)
 		return worker != "" && worker != previous
 	})
 	return worker
+}
+
+// firstWorker identifies the newest worker of the first load balancer.
+func (s *appSite) firstWorker(t *testing.T) string {
+	t.Helper()
+	if !*appsViaNginx {
+		return workerOf(s.balancers[0])
+	}
+	master := strings.TrimSpace(readFile(t, s.balancers[0].Path("run/nginx.pid")))
+	children := strings.Fields(readFile(t, "/proc/"+master+"/task/"+master+"/children"))
+	return children[len(children)-1]
 }
 
 // An appStream is an event stream on a keep-alive connection. An [http.Client] would hide the loss of that connection by a retry.
@@ -84,7 +97,7 @@ func openAppStream(t *testing.T, port string) *appStream {
 // get sends a request that must succeed, and returns the body.
 func (s *appStream) get(t *testing.T, path string) io.Reader {
 	t.Helper()
-	_, err := fmt.Fprintf(s.conn, "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path, appDomain)
+	_, err := fmt.Fprintf(s.conn, "GET %s HTTP/1.1\r\nHost: %s\r\nX-Forwarded-Proto: https\r\n\r\n", path, appDomain)
 	must(t, err)
 	resp, err := http.ReadResponse(s.reader, nil)
 	if err != nil {

@@ -59,9 +59,22 @@ func runQuickstart(t *testing.T, proxy string) {
 
 	q.losesFirstNode()
 	q.replacesFirstNode()
+	q.drainsBesideDownload()
 	q.repeats(joins)
 	q.revokes()
 	q.uninstalls()
+}
+
+// drainsBesideDownload takes a host out while a slow download from another one keeps an old worker. The packaged unit must allow that.
+func (q *quickstart) drainsBesideDownload() {
+	q.t.Helper()
+	q.do("vm7", `echo 'server { listen 8082; root /run; limit_rate 1k; }' >/etc/nginx/conf.d/slow.conf; truncate -s 1M /run/large
+systemctl reload nginx`)
+	q.do("vm2", "registry set /services/slow/one 10.0.0.7:8082; registry route set slow.example.com slow --wait 30s")
+	q.do("vm2", "curl -sN -o large -H 'Host: slow.example.com' http://10.0.0.6/large & echo $! >download.pid")
+	q.eventually("vm2", "find . -name large -size +0", "large")
+	q.do("vm2", "registry drain web/vm4 --wait 30s; registry undrain web/vm4 --wait 30s; kill $(cat download.pid)")
+	q.do("vm2", "registry route rm slow.example.com --wait 30s; registry rm /services/slow/one")
 }
 
 // breakable makes a server of nginx fail its pages, but not its health check, while the file /run/broken-PORT exists.

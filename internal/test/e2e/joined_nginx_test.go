@@ -5,6 +5,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"encoding/base64"
 	"fmt"
 	"go/version"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"net/http/cookiejar"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -53,7 +55,9 @@ func TestJoinedNginx(t *testing.T) {
 	t.Run("timeouts", n.followsTimeouts)
 	t.Run("retries", n.followsRetries)
 	t.Run("protocol", n.followsProtocol)
+	t.Run("streams", n.drainsBesideStreams)
 	t.Run("own locations", n.keepsOwnLocations)
+	t.Run("own rules", n.followsManualsRules)
 	n.run(t, "status")
 	if log := readFile(t, n.lb.Proxy.LogFile); strings.Contains(log, "could not build") || strings.Contains(log, "[emerg]") {
 		t.Errorf("nginx complains:\n%s", log)
@@ -67,6 +71,7 @@ func (n *joinedNginx) pages() http.HandlerFunc {
 			w.Header().Set("Large", strings.Repeat("x", 12<<10))
 			_, _ = fmt.Fprintf(w, "%s\nHost: %s\n", w.Header().Get(testsite.ServiceHeader), r.Host)
 			_ = r.Header.Write(w)
+			_, _ = fmt.Fprintln(w, "By:", w.Header().Get(testsite.HostHeader))
 			return
 		}
 		conn, stream, err := http.NewResponseController(w).Hijack()
@@ -81,6 +86,10 @@ func (n *joinedNginx) pages() http.HandlerFunc {
 		_, _ = fmt.Fprint(w, size)
 	})
 	mux.HandleFunc("/slow", func(_ http.ResponseWriter, r *http.Request) { sleep.For(r.Context(), 5*time.Second) })
+	mux.HandleFunc("/events", func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
 	mux.HandleFunc("/unavailable", func(w http.ResponseWriter, _ *http.Request) {
 		n.unavailable.Add(1)
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -178,6 +187,52 @@ func (n *joinedNginx) followsProtocol(t *testing.T) {
 	}
 }
 
+// An event stream holds up only the drain of its own host, although nginx has HTTP/2 by now.
+func (n *joinedNginx) drainsBesideStreams(t *testing.T) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+n.lb.Port+"/events", http.NoBody)
+	must(t, err)
+	req.Header.Set("Accept", "text/event-stream")
+	resp, err := http.DefaultClient.Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	if !resp.Close {
+		t.Error("after the stream, the client may reconnect to an old worker")
+	}
+	streaming := resp.Header.Get(testsite.HostHeader)
+	idle := map[string]string{"web0": "web1", "web1": "web0"}[streaming]
+	n.run(t, "drain web/"+idle+" --wait 30s")
+	for range 6 {
+		if v := n.visit(t, "", "/", nil); !strings.Contains(v.Result, "By: "+streaming) {
+			t.Errorf("after the drain of %s, a visitor gets %q", idle, v.Result)
+		}
+	}
+	n.run(t, "undrain web/"+idle+" --wait 30s")
+	n.expectExit(t, 5, "1 session", "drain", "web/"+streaming, "--wait=8s")
+	n.run(t, "undrain web/"+streaming+" --wait 30s")
+}
+
+// A name that the manual's rule redirects is no problem, and its password holds.
+func (n *joinedNginx) followsManualsRules(t *testing.T) {
+	t.Helper()
+	page := openDocument(t, "docs/lbsync.md")
+	page.blocks = slices.DeleteFunc(page.blocks, func(b docBlock) bool { return !strings.Contains(b.text, "$realm") })
+	must(t, n.lb.Write("staff", "anna:{PLAIN}example\n"))
+	must(t, n.lb.AddRule(strings.Replace(page.take("nginx", "    if").text, "/etc/nginx/staff.htpasswd", n.lb.Path("staff"), 1)))
+	must(t, n.lb.Write(n.lb.Frontend, readFile(t, n.lb.Frontend)+page.take("nginx", "map").text))
+	n.lb.Proxy.Reload()
+	lbtest.Eventually(t, time.Minute, "staging has a password", func() bool {
+		return n.visit(t, "Staging.example.com.:80", "/", nil).Status == http.StatusUnauthorized
+	})
+	login := http.Header{"Authorization": {"Basic " + base64.StdEncoding.EncodeToString([]byte("anna:example"))}}
+	for name, header := range map[string]http.Header{"staging.example.com": login, apiName: nil} {
+		if v := n.visit(t, name, "/", header); v.Status != http.StatusOK {
+			t.Errorf("%s gets %s", name, v.Result)
+		}
+	}
+	n.run(t, "route set www.example.com nowhere --wait 30s")
+}
+
 // The operator's rules hold whatever the settings are. A location with a proxy_pass of its own is named when it lacks a setting.
 func (n *joinedNginx) keepsOwnLocations(t *testing.T) {
 	t.Helper()
@@ -193,6 +248,8 @@ func (n *joinedNginx) keepsOwnLocations(t *testing.T) {
 	n.run(t, "service set api --response-timeout 5m --wait 30s")
 	n.expectExit(t, 5, `add "proxy_read_timeout 5m;"`, "service", "set", "web", "--response-timeout=5m", "--wait=10s")
 	n.run(t, "service unset web response-timeout --wait 30s")
+	n.expectExit(t, 5, `"location /old/" in`, "route", "set", "shop.example.com/old", "api", "--wait=10s")
+	n.run(t, "route rm shop.example.com/old --wait 30s")
 }
 
 // A client keeps its host at an HAProxy and at an nginx that has cookies. An nginx without them says so.

@@ -33,9 +33,14 @@ type location struct {
 	isGRPC  bool
 	timeout time.Duration // zero for that of the server block
 	retryOn string
+	// closes ends the client's connection with the response. The client of an event stream that outlasts a reload would otherwise reconnect
+	// to the old worker, and so to the previous hosts.
+	closes bool
 }
 
-var nameForm = regexp.MustCompile(`@rollcall_(proxy|grpc)_(default|[0-9]+(?:ms|[smh]))_(connect|unavailable|none)\b`)
+const closeSuffix = "_close"
+
+var nameForm = regexp.MustCompile(`@rollcall_(proxy|grpc)_(default|[0-9]+(?:ms|[smh]))_(connect|unavailable|none)(_close)?\b`)
 
 func (l location) module() string {
 	if l.isGRPC {
@@ -49,12 +54,16 @@ func (l location) name() string {
 	if l.timeout > 0 {
 		timeout = setting.FormatTimeout(l.timeout)
 	}
-	return "@rollcall_" + l.module() + "_" + timeout + "_" + l.retryOn
+	name := "@rollcall_" + l.module() + "_" + timeout + "_" + l.retryOn
+	if l.closes {
+		name += closeSuffix
+	}
+	return name
 }
 
 func parseLocation(name string) location {
 	parts := nameForm.FindStringSubmatch(name)
-	return location{isGRPC: parts[1] == "grpc", timeout: nginxconf.Timeout(parts[2]), retryOn: parts[3]}
+	return location{isGRPC: parts[1] == "grpc", timeout: nginxconf.Timeout(parts[2]), retryOn: parts[3], closes: parts[4] != ""}
 }
 
 func (l location) lines() []string {
@@ -66,6 +75,9 @@ func (l location) lines() []string {
 	}
 	if l.timeout > 0 {
 		lines = append(lines, module+"_read_timeout "+setting.FormatTimeout(l.timeout)+";")
+	}
+	if l.closes {
+		lines = append(lines, "keepalive_timeout 0;")
 	}
 	if !l.isGRPC {
 		return append(lines, "proxy_pass http://$rollcall_route;")

@@ -77,17 +77,18 @@ func Maps(upstreams []Upstream) string {
 
 // byKind returns the entries that select a service's location by the kind of request.
 func byKind(b config.Balancing) string {
-	at := func(timeout time.Duration) string {
-		return location{isGRPC: b.Protocol == setting.H2C, timeout: timeout, retryOn: cmp.Or(b.RetryOn, setting.Connect)}.name()
-	}
-	response := ResponseTimeout(b)
-	idle := time.Duration(b.IdleTimeout)
-	return fmt.Sprintf("default %s; stream %s; websocket %s;", at(response), at(cmp.Or(idle, response)), at(cmp.Or(idle, WebSocketTimeout)))
+	plain := location{isGRPC: b.Protocol == setting.H2C, timeout: responseTimeout(b), retryOn: cmp.Or(b.RetryOn, setting.Connect)}
+	stream := plain
+	stream.timeout = cmp.Or(time.Duration(b.IdleTimeout), plain.timeout)
+	stream.closes = true
+	websocket := plain
+	websocket.timeout = cmp.Or(time.Duration(b.IdleTimeout), WebSocketTimeout)
+	return fmt.Sprintf("default %s; stream %s; websocket %s;", plain.name(), stream.name(), websocket.name())
 }
 
-// ResponseTimeout returns that of a service's plain requests, or zero for the server block's. A longer idle timeout applies if there is no
+// responseTimeout returns that of a service's plain requests, or zero for the server block's. A longer idle timeout applies if there is no
 // other, because not every client says that it expects a stream.
-func ResponseTimeout(b config.Balancing) time.Duration {
+func responseTimeout(b config.Balancing) time.Duration {
 	if b.ResponseTimeout == 0 && time.Duration(b.IdleTimeout) > nginxTimeout {
 		return time.Duration(b.IdleTimeout)
 	}

@@ -62,16 +62,27 @@ func (s *server) add(d *nginxconf.Directive) {
 	switch d.Name() {
 	case "location":
 		l := newLocation(d)
-		s.locations, s.isOpaque = append(s.locations, l), s.isOpaque || l.modifier == "@" && l.mayFollow
+		s.locations = append(s.locations, l)
+		isLbsyncs := strings.HasPrefix(l.path, "rollcall_") // Only a location that may follow the routes leads there.
+		s.isOpaque = s.isOpaque || l.modifier == "@" && l.mayFollow && !isLbsyncs
 		return
 	case "return":
 		s.returns[""] = d
 	case "if":
+		if setsDefault(d) {
+			return
+		}
 		if c := conditionOf(d); c.variable == "$host" && c.operator == "=" && c.operand != "" && len(d.Find("return")) > 0 {
 			s.returns[c.operand] = d
 		}
 	}
 	s.isOpaque = s.isOpaque || UsesRoutes(d) || slices.ContainsFunc(d.All(), jumps)
+}
+
+// setsDefault reports whether an "if" only names the upstream for requests without a route.
+func setsDefault(d *nginxconf.Directive) bool {
+	c := conditionOf(d)
+	return c.variable == variable && c.operator == "=" && c.operand == "" && len(d.Block) == 1 && d.Block[0].Name() == "set"
 }
 
 var locationForm = regexp.MustCompile(`(?s)^(=|\^~|~|@|)\*?(.*)`)

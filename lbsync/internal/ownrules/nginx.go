@@ -21,7 +21,9 @@ var (
 	// publicVariable matches those whose patterns are no passwords.
 	publicVariable = regexp.MustCompile(`^\(?(?:\$(?:host|http_host|server_name|ssl_server_name|server_port|scheme|https|uri|request_uri|` +
 		`request_method|remote_addr|realip_remote_addr|rollcall_route))+\)?$`)
-	variableName = regexp.MustCompile(`\$\w+`)
+	// placeholderNames are the server names of a block for any name.
+	placeholderNames = []string{"", "_", "localhost", "rollcall.invalid"}
+	variableName     = regexp.MustCompile(`\$\w+`)
 )
 
 // An nginxSummary collects the rules of one configuration.
@@ -120,7 +122,7 @@ func (n *nginxSummary) addServer(server *nginxconf.Directive) {
 	for _, d := range server.Find("server_name") {
 		names = append(names, d.Words[1:]...)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || name == "_" || name == "localhost" })
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(placeholderNames, name) })
 	slices.Sort(names)
 	n.addBlock(server, rule{words: names})
 	if !has("_pass") {
