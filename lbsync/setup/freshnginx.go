@@ -253,7 +253,7 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 	}
 	if s.TLS.CACert != "" {
 		inHTTP, inServer := nginxcerts.FirstIncludes(certs.DirBeside(s.TLS.CACert), s.File)
-		includes = append(inServer, inHTTP)
+		includes = append(slices.Clone(inServer), inHTTP)
 		data.InHTTP = inHTTP.Path
 		for _, include := range inServer {
 			data.InServer = append(data.InServer, include.Path)

@@ -264,7 +264,7 @@ func hasHosts(ctx context.Context, c *client.Client) bool {
 	return slices.ContainsFunc(all.Node.Nodes, func(service *client.Node) bool { return len(service.Nodes) > 0 })
 }
 
-// awaitRoutes waits until lbsync reports that the load balancer has got its hosts and routes. It fails only if ctx ends: the machine has joined.
+// awaitRoutes waits until lbsync reports its hosts and routes. It fails only if ctx ends: the machine has joined.
 func (b *balancerRole) awaitRoutes(ctx context.Context, c *client.Client) error {
 	if !b.plan.HasRoutes {
 		return nil

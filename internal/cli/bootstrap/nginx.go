@@ -28,7 +28,7 @@ func (b *balancerRole) nginxFrontend() string { return b.path("etc/nginx/conf.d/
 
 const (
 	nginxDropInPath = "/etc/systemd/system/rollcall-lbsync.service.d/rollcall-nginx.conf"
-	nginxDropIn     = `# Written by "registry join". lbsync sees which hosts nginx's old workers are connected to, and can close such a connection.
+	nginxDropIn     = `# Written by "registry join". lbsync sees the connections of old workers, and can close one.
 # Without that, one WebSocket to any host holds up every drain.
 [Service]
 CapabilityBoundingSet=CAP_SYS_PTRACE

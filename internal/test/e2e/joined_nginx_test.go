@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -127,7 +128,7 @@ func (n *joinedNginx) streamsUploads(t *testing.T) {
 	resp, err := http.DefaultClient.Do(req)
 	must(t, err)
 	defer resp.Body.Close()
-	if got, _ := io.ReadAll(resp.Body); string(got) != fmt.Sprint(size) {
+	if got, _ := io.ReadAll(resp.Body); string(got) != strconv.Itoa(size) {
 		t.Errorf("the upload gets %s: %.100s", resp.Status, got)
 	}
 }
