@@ -35,8 +35,8 @@ With --min-healthy, the drain first waits, for up to another --wait, until each 
 has enough other healthy hosts and no deploy with the same reason is still working on the
 host. A timeout or interrupt then leaves the host unchanged.
 
---cut-after closes long-lived connections such as WebSockets. For nginx, lbsync needs
-CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
+--cut-after closes long-lived connections such as WebSockets. For an imported nginx, lbsync
+needs CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
 		Example: `  registry drain vm4 --for 2h --reason "disk swap"
   registry drain web/vm4 --reason deploy --min-healthy 2 --wait 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {

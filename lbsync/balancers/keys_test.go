@@ -13,6 +13,7 @@ import (
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/guard"
 	"rollcall/lbsync/haproxy"
+	"rollcall/lbsync/nginx"
 )
 
 // issueExample is the file of the feature's description, to the letter.
@@ -126,6 +127,7 @@ func TestFullConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg.Targets[0].(*haproxy.Settings).RetryOn = "excludes retry"
+	cfg.Targets[1].(*nginx.Settings).Locations = "allows more keys of services"
 	web := cfg.Services["web-1"]
 	web.Covered = true
 	web.LeftOut = "is no key"

@@ -57,7 +57,7 @@ func (s *freshSite) httpsDir() certs.Dir {
 	if s.TLS.CACert == "" {
 		return ""
 	}
-	return certs.Dir(filepath.Join(filepath.Dir(s.TLS.CACert), "https"))
+	return certs.DirBeside(s.TLS.CACert)
 }
 
 // missingHTTPSFiles returns the directory of certificates and the tables, all empty, as far as the frontend names them and they do not

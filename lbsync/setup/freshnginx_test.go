@@ -160,7 +160,7 @@ func TestFreshNginxChangesRealIP(t *testing.T) {
 	carryOutNginx(t, f)
 	frontend := dir + "/conf.d/frontend.conf"
 	plain := read(t, frontend)
-	for _, value := range []string{"proxy-protocol=10.0.9.0/24", "X-Forwarded-For=192.0.2.0/24,2001:db8::/32", "none"} {
+	for _, value := range []string{"proxy-protocol=10.0.9.0/24", "Fly-Client-IP=192.0.2.0/24,2001:db8::/32", "none"} {
 		f.RealIP = value
 		if changed := carryOutNginx(t, f); !slices.Equal(changed, []string{"frontend.conf"}) {
 			t.Errorf("%s changes %v", value, changed)
@@ -174,5 +174,9 @@ func TestFreshNginxChangesRealIP(t *testing.T) {
 	}
 	if d := cmp.Diff(plain, read(t, frontend)); d != "" {
 		t.Error(d)
+	}
+	write(t, frontend, strings.Replace(plain, "# Your rules", "set_real_ip_from 10.0.0.1;\n# Your rules", 1))
+	if _, err := f.PlanNginx(t.Context()); err == nil || !strings.Contains(err.Error(), "your own set_real_ip_from") {
+		t.Errorf("with a line of the operator's: %v", err)
 	}
 }

@@ -91,7 +91,10 @@ const (
 
 var (
 	defaultListenRow = regexp.MustCompile(`(?m)^([ \t]*listen [^;#]*\bdefault_server\b[^;#]*);.*\n`)
-	realIPRow        = regexp.MustCompile(`(?m)^[ \t]*(?:(?:set_real_ip_from|real_ip_header) [^;]*;|` + realIPComment + `)[ \t]*\n`)
+	// realIPRows matches the result of [nginxRealIPLines], and ownRealIPRow a line of the operator's.
+	realIPRows = regexp.MustCompile(`(?m)^ *` + realIPComment + `\n(?: *set_real_ip_from .*\n)* *real_ip_header .*\n` +
+		`(?: *proxy_set_header \S+ "";\n *grpc_set_header \S+ "";\n)?`)
+	ownRealIPRow = regexp.MustCompile(`(?m)^[^#\n]*\b(set_real_ip_from|real_ip_header)\s`)
 )
 
 // withRealIP returns the text of frontend.conf with the lines for [Fresh.RealIP] in place of its present ones. Other server blocks follow
@@ -105,7 +108,10 @@ func (s *freshNginx) withRealIP(text string) (string, error) {
 		return "", fmt.Errorf("--real-ip: %w", err)
 	}
 	end := strings.Index(text, s.locations.path)
-	head := realIPRow.ReplaceAllString(text[:end], "")
+	head := realIPRows.ReplaceAllString(text[:end], "")
+	if own := ownRealIPRow.FindStringSubmatch(head); own != nil {
+		return "", fmt.Errorf("--real-ip: %s has your own %s; remove it, or omit the flag", s.frontend.path, own[1])
+	}
 	head = defaultListenRow.ReplaceAllStringFunc(head, func(row string) string {
 		listen, comment, _ := strings.Cut(row, ";")
 		listen = strings.Replace(listen, proxyParameter, "", 1)
@@ -133,5 +139,8 @@ func nginxRealIPLines(source realip.Source) string {
 		fmt.Fprintf(&b, "    set_real_ip_from %s;\n", network)
 	}
 	fmt.Fprintf(&b, "    real_ip_header %s;\n", cmp.Or(source.Header, "proxy_protocol"))
+	if source.Header != "" && !strings.EqualFold(source.Header, "X-Forwarded-For") { // Anybody may have sent it.
+		fmt.Fprintf(&b, "    proxy_set_header %[1]s \"\";\n    grpc_set_header %[1]s \"\";\n", source.Header)
+	}
 	return b.String()
 }

@@ -34,7 +34,7 @@ func (h *hostRole) chooseLoopback(ctx context.Context, s agent.Settings) {
 	h.loopback = present.Loopback
 	h.wasLoopback = present.Loopback.IsValid()
 	checksPort := h.opts.Check == "" || isURLPath(h.opts.Check) // With another check, the port may be forwarded from outside.
-	if !h.NoStart && (checksPort || h.mayBecomeBalancer()) {
+	if !h.NoStart && (checksPort || h.isBalancer()) {
 		h.loopback = h.findLoopback(ctx, s)
 	}
 }
@@ -82,9 +82,11 @@ func (m *machine) isBalancer() bool {
 	return m.hasJoinedAs(pki.Balancer) || len(settings) > 0
 }
 
-// mayBecomeBalancer reports whether this machine is a load balancer, or has HAProxy or nginx.
+// mayBecomeBalancer reports whether this machine is a load balancer, or a node with HAProxy or nginx. On other hosts, nginx is
+// mostly part of the application.
 func (m *machine) mayBecomeBalancer() bool {
-	return m.isBalancer() || exists(m.path("etc/haproxy")) || exists(m.path("etc/nginx"))
+	hasProxy := exists(m.path("etc/haproxy")) || exists(m.path("etc/nginx"))
+	return m.isBalancer() || hasProxy && m.hasJoinedAs(pki.Node)
 }
 
 // checkBalancer fails unless this machine is a load balancer, or a node of a cluster that has none yet, as in the quick start on one
@@ -119,7 +121,7 @@ func (h *hostRole) loopbackError(ctx context.Context) error {
 }
 
 func (h *hostRole) loopbackAdvice(ctx context.Context) error {
-	const advice = "make it listen there, and repeat this command.\nOnly a load balancer on this machine can reach it on loopback"
+	const advice = "make it listen there, and repeat this command.\nTo serve it on loopback, first join this machine as a load balancer"
 	return fmt.Errorf("%w; %s; see docs/hosts.md#one-machine-with-all-roles", h.loopbackError(ctx), advice)
 }
 

@@ -77,7 +77,7 @@ func (b *balancerRole) sayRealIP() {
 	switch {
 	case b.opts.RealIP == "":
 	case b.opts.RealIP == cmp.Or(c.cluster, realip.None):
-		b.say("So it does on the load balancers that join later.")
+		b.say("Load balancers that join later use the same setting.")
 	default:
 		b.say("Load balancers that join later do not take that over. If they should, run on a node: registry set %s %s",
 			enroll.RealIPKey, text.ShellWord(b.opts.RealIP))

@@ -15,10 +15,10 @@ const (
 	onlyLoopback  = "the application listens only on the loopback of another machine"
 )
 
-// answersAlone fails unless a load balancer sends all requests to one host.
+// answersAlone fails unless a load balancer sends all requests to one host, as soon as it has confirmed that host.
 func (s *rootDir) answersAlone(host *rootDir) {
 	s.t.Helper()
-	s.awaitHosts(host)
+	s.run("applied web/" + host.name)
 	if got := s.visit(); got != strings.Repeat(host.place.addr+"\n", 6) {
 		s.t.Errorf("the visitors of %s get %q", s.name, got)
 	}
@@ -78,7 +78,7 @@ func testApplicationOnLoopback(t *testing.T, install func(*rootDir), pools strin
 	second.awaitHosts(first, second)
 }
 
-// A host on loopback is a mistake until its machine is a load balancer, and needs no second join then.
+// A host on loopback is a mistake until its machine is a load balancer.
 func TestHostOnLoopbackJoinsFirst(t *testing.T) {
 	runsLight(t)
 	l := newClosedLab(t)
@@ -87,15 +87,14 @@ func TestHostOnLoopbackJoinsFirst(t *testing.T) {
 	node.run("init")
 	host := "join 10.0.0.1 --service web --port 8080 --check /health --token " + node.invite("--role host --service web").Token
 
-	both.refuses(host, 1, unreachedHost)
-	if got := both.read("etc/rollcall/register.d/web.yaml"); got != "" {
-		t.Errorf("a machine without HAProxy and nginx has joined:\n%s", got)
-	}
 	both.installHAProxy()
 	both.refuses(host, 1, unreachedHost)
+	if got := both.read("etc/rollcall/register.d/web.yaml"); got != "" {
+		t.Errorf("the refused host has joined:\n%s", got)
+	}
 	both.run(node.invite("--role balancer").Command)
-	both.answersAlone(both)
 	both.says(host, "only this machine's load balancer")
+	both.answersAlone(both)
 }
 
 // The join notices an application that starts on loopback while it waits. That does not replace an operator's entry for another port.

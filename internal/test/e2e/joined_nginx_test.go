@@ -57,6 +57,8 @@ func TestJoinedNginx(t *testing.T) {
 	t.Run("retries", n.followsRetries)
 	t.Run("protocol", n.followsProtocol)
 	t.Run("streams", n.drainsBesideStreams)
+	n.run(t, "service unset api retry-on --wait 30s")
+	n.run(t, "service unset grpc protocol --wait 30s")
 	t.Run("own locations", n.keepsOwnLocations)
 	t.Run("own rules", n.followsManualsRules)
 	n.run(t, "status")
@@ -237,7 +239,7 @@ func (n *joinedNginx) followsManualsRules(t *testing.T) {
 // The operator's rules hold whatever the settings are. A location with a proxy_pass of its own is named when it lacks a setting.
 func (n *joinedNginx) keepsOwnLocations(t *testing.T) {
 	t.Helper()
-	must(t, n.lb.AddRule(`location /admin/ { deny 127.1.2.3; try_files /dev/null $rollcall_location; }`))
+	must(t, n.lb.AddRule(`location /admin/ { deny 127.1.2.3; proxy_pass http://$rollcall_route; }`))
 	must(t, n.lb.AddRule(`location /old/ { proxy_pass http://web; }`))
 	n.lb.Proxy.Reload()
 	lbtest.Eventually(t, time.Minute, "the rule holds", func() bool {
@@ -246,11 +248,21 @@ func (n *joinedNginx) keepsOwnLocations(t *testing.T) {
 	if v := (testsite.Visitor{Name: apiName, Path: "/admin/"}).Visit(t.Context(), n.lb.Port); !strings.HasPrefix(v.Result, "api\n") {
 		t.Errorf("another visitor gets %q", v.Result)
 	}
-	n.run(t, "service set api --response-timeout 5m --wait 30s")
-	n.expectExit(t, 5, `add "proxy_read_timeout 5m;"`, "service", "set", "web", "--response-timeout=5m", "--wait=10s")
-	n.run(t, "service unset web response-timeout --wait 30s")
+	for _, service := range []string{"web", "api"} {
+		n.expectExit(t, 5, `add "proxy_read_timeout 5m;"`, "service", "set", service, "--response-timeout=5m", "--wait=10s")
+		n.run(t, "service unset "+service+" response-timeout --wait 30s")
+	}
 	n.expectExit(t, 5, `"location /old/" in`, "route", "set", "shop.example.com/old", "api", "--wait=10s")
 	n.run(t, "route rm shop.example.com/old --wait 30s")
+
+	sound := readFile(t, n.lb.Frontend)
+	must(t, n.lb.AddRule(`location / { return 204; }`))
+	pollSlowly(t, time.Minute, "the conflict is named", func() bool {
+		_, said := n.ask(t.Context(), "status")
+		return strings.Contains(said, "a line of yours that conflicts with lbsync's")
+	})
+	must(t, n.lb.Write(n.lb.Frontend, sound))
+	n.awaitExit(t, 0, "ok", "status")
 }
 
 // A client keeps its host at an HAProxy and at an nginx that has cookies. An nginx without them says so.
@@ -294,13 +306,15 @@ func TestJoinedNginxBehindProxy(t *testing.T) {
 	s := startSite(t, testsite.Options{})
 	h := startHost(t, testsite.AppOptions{Name: "one"})
 	h.Handle(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, r.Header.Get("X-Forwarded-For"))
+		_, _ = io.WriteString(w, r.Header.Get("X-Forwarded-For")+r.Header.Get("Fly-Client-IP"))
 	}, nil)
 	s.list(t, h)
 	const visitor = "198.51.100.7"
-	const request = "GET / HTTP/1.0\r\nX-Forwarded-For: 203.0.113.1\r\nCF-Connecting-IP: " + visitor + "\r\n\r\n"
-	prefixes := map[string]string{"proxy-protocol": "PROXY TCP4 " + visitor + " 10.0.0.100 40000 80\r\n", "CF-Connecting-IP": ""}
-	for source, prefix := range prefixes {
+	const head = "GET / HTTP/1.0\r\nX-Forwarded-For: 203.0.113.1\r\n"
+	for source, request := range map[string]string{
+		"proxy-protocol": "PROXY TCP4 " + visitor + " 10.0.0.100 40000 80\r\n" + head + "\r\n",
+		"Fly-Client-IP":  head + "Fly-Client-IP: " + visitor + "\r\n\r\n",
+	} {
 		o := withFreshNginx
 		o.Name = strings.ToLower(source)
 		o.JoinFlags = []string{"--real-ip", source + "=127.1.2.0/24"}
@@ -308,7 +322,7 @@ func TestJoinedNginxBehindProxy(t *testing.T) {
 		must(t, b.AwaitReady(t.Context()))
 		s.run(t, "applied "+h.Key)
 		for from, want := range map[string]string{"127.1.2.3": visitor, "127.1.3.3": "127.1.3.3"} {
-			if got := sendFrom(t, from, b.Port, prefix+request); got != want {
+			if got := sendFrom(t, from, b.Port, request); got != want {
 				t.Errorf("by %s from %s, the host sees %q", source, from, got)
 			}
 		}

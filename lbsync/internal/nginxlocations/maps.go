@@ -50,7 +50,7 @@ map "$rollcall_connection $http_accept $content_type" $rollcall_kind {
 %s}
 `
 
-// Maps returns the blocks that define $rollcall_location. They belong into the file of the upstreams.
+// Maps returns the blocks that define $rollcall_location. They belong in the file of the upstreams.
 func Maps(upstreams []Upstream) string {
 	var blocks, entries strings.Builder
 	variables := map[string]string{}

@@ -21,8 +21,8 @@ var (
 		`(?:path|base|src|dst|sc\d?|ssl_fc|http_auth|req[._]ssl)(?:_\w+)?(?:\([^)]*\))?|method|status)(?:,|$)`)
 	// keyedConverter matches the rest of a sample from a converter that takes a key.
 	keyedConverter = regexp.MustCompile(`,(?:hmac|jwt_\w+|aes_\w+|concat)\(.*`)
-	// mapFile matches the file of a converter.
-	mapFile = regexp.MustCompile(`\bmap\w*\((/[^,)]+)`)
+	// mapFile matches a sample, and the file of its converter.
+	mapFile = regexp.MustCompile(`([^\s\[]*?),map\w*\((/[^,)]+)`)
 )
 
 // OfHAProxy returns the summary of the operator's sections; nil if some file cannot be read.
@@ -172,14 +172,15 @@ func classifyRequest(words []string) (kind reports.RuleKind, public []string) {
 	return "", nil
 }
 
-// addSamples adds words, and the maps that they name.
+// addSamples adds words, and the maps that they name, unless the keys may be passwords.
 func (r *rule) addSamples(words ...string) {
 	for _, word := range words {
 		r.add(keyedConverter.ReplaceAllString(word, ""))
 	}
 	for _, found := range mapFile.FindAllStringSubmatch(strings.Join(words, " "), -1) {
-		if !strings.Contains(strings.Join(words, " "), "txn.rc_key") { // That map is lbsync's.
-			r.addFile(found[1], func(row string) string { return withoutValue(strings.Fields(row)[0]) })
+		isLbsyncs := strings.Contains(strings.Join(words, " "), "txn.rc_key")
+		if !isLbsyncs && publicSample.MatchString(found[1]) {
+			r.addFile(found[2], func(row string) string { return withoutValue(strings.Fields(row)[0]) })
 		}
 	}
 }

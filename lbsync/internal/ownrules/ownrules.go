@@ -75,7 +75,7 @@ func withoutValue(pattern string) string {
 	return name
 }
 
-// beforeCookie returns the words of a response up to a cookie, whose value may open a door.
+// beforeCookie returns the words of a response up to a cookie, whose value may be a credential.
 func beforeCookie(words []string) []string {
 	i := slices.IndexFunc(words, func(word string) bool { return strings.Contains(strings.ToLower(word), "cookie") })
 	if i < 0 {

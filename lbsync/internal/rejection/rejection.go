@@ -3,6 +3,7 @@
 package rejection
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,6 +24,9 @@ var placeForms = []*regexp.Regexp{
 
 // wordForm matches the word in those messages for common typos that have no place.
 var wordForm = regexp.MustCompile(`\[ALERT\].* unable to find required \w+: '([^']+)'|\[emerg\].* unknown \\"(\w+)\\" variable`)
+
+// includeHeader begins the files of lbsync that the operator's server block includes.
+const includeHeader = "# lbsync writes this file"
 
 // A Place is a line of a file. The zero value is none.
 type Place struct{ Path, Line string }
@@ -84,6 +88,10 @@ func (p Place) Describe(kind string) string {
 		return ""
 	}
 	program := strings.Replace(kind, "haproxy", "HAProxy", 1)
+	if text, _ := smallfile.ReadBalancer(p.Path); bytes.HasPrefix(text, []byte(includeHeader)) {
+		return fmt.Sprintf("%s rejects a line of yours that conflicts with lbsync's %s, line %s: remove yours, or it can neither reload "+
+			"nor restart", program, p.Path, p.Line)
+	}
 	return fmt.Sprintf("%s rejects %s, line %s: correct that line, or it can neither reload nor restart", program, p.Path, p.Line)
 }
 
