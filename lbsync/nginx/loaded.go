@@ -2,6 +2,7 @@ package nginx
 
 import (
 	"bytes"
+	"cmp"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -103,18 +104,24 @@ func newLoadedConfig(files [][]byte, exact bool, all *nginxconf.Config) *loadedC
 
 // settleTimeOf returns [loadedConfig].settleTime for a configuration with lbsync's locations.
 func settleTimeOf(all *nginxconf.Config) time.Duration {
-	const closeTime = time.Second
-	var kept time.Duration
+	const (
+		closeTime            = time.Second
+		defaultHeaderTimeout = time.Minute
+	)
+	// An old worker keeps a client that has not sent its first request yet, such as a browser's spare connection, for the header timeout.
+	var kept, headerTimeout time.Duration
 	for _, d := range all.Main.All() {
 		switch {
 		case len(d.Words) < 2:
 		case d.Name() == "keepalive_min_timeout":
 			kept = max(kept, nginxconf.Timeout(d.Words[1]))
+		case d.Name() == "client_header_timeout":
+			headerTimeout = max(headerTimeout, nginxconf.Timeout(d.Words[1]))
 		case d.Name() == "proxy_request_buffering" && d.Words[1] == "on", d.Name() == "limit_req": // A request may wait without a host.
 			return 0
 		}
 	}
-	return kept + closeTime
+	return max(kept, cmp.Or(headerTimeout, defaultHeaderTimeout)) + closeTime
 }
 
 var serverLine = regexp.MustCompile(`(?m)^    server [0-9\[][^;\n]*;`)

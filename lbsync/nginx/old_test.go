@@ -181,7 +181,7 @@ func TestNoCutOfAnAddressOfOthers(t *testing.T) {
 
 // With lbsync's own locations, two streams of one HTTP/2 client hold up other hosts only until the idle clients have closed.
 func TestOldWorkerWithOwnLocationsSettles(t *testing.T) {
-	const joined = nginxlocations.Header + "http2 on; keepalive_min_timeout 5s;"
+	const joined = nginxlocations.Header + "http2 on; keepalive_min_timeout 5s; client_header_timeout 3s;"
 	stream := conn{Conn: procs.Conn{Remote: chat, Outgoing: true}, answered: true}
 	for name, tt := range map[string]struct {
 		config  string
@@ -191,6 +191,8 @@ func TestOldWorkerWithOwnLocationsSettles(t *testing.T) {
 	}{
 		"settled":             {joined, 7 * time.Second, 1, true},
 		"too early":           {joined, 4 * time.Second, 1, false},
+		"a spare connection":  {joined + "client_header_timeout 10s;", 7 * time.Second, 2, false},
+		"no header timeout":   {nginxlocations.Header + "http2 on;", 50 * time.Second, 2, false},
 		"a client is reading": {joined, time.Hour, 3, false},
 		"buffered uploads":    {joined + "proxy_request_buffering on;", time.Hour, 1, false},
 		"a cache":             {joined + "proxy_cache one;", time.Hour, 1, false},
