@@ -246,7 +246,7 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 	if err != nil {
 		return data, nil, err
 	}
-	data.IPv6Bind = findIPv6Bind(ctx, bind)
+	data.IPv6Bind = s.findIPv6Bind(ctx, bind)
 	data.Listen = bind
 	if strings.HasPrefix(bind, ":") {
 		data.Listen = "*" + bind
@@ -263,6 +263,15 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 	data.HasHTTP2, errs[0] = nginxKnows(ctx, s.program, "http2 on;")
 	data.AddsMinTimeout, errs[1] = nginxKnows(ctx, s.program, minTimeout+" 5s;")
 	return data, includes, cmp.Or(errs[:]...)
+}
+
+// findIPv6Bind also returns an address that is in use because the running nginx has it for its welcome page.
+func (s *freshNginx) findIPv6Bind(ctx context.Context, bind string) string {
+	address := "[::]" + bind
+	if s.findMaster() != 0 && slices.Contains(s.conf.Listeners(), address) {
+		return address
+	}
+	return findIPv6Bind(ctx, bind)
 }
 
 // check has nginx check its configuration as it will be, with temporary copies of the frontend and of the new files in dir.
