@@ -42,7 +42,7 @@ func FirstIncludes(dir certs.Dir, main string) (inHTTP Include, inServer []Inclu
 }
 
 // openPort writes the listen lines of the server block that includes listenFile. It reports whether they have changed. Obstacle says why
-// the port stays closed.
+// the port stays closed. A port that is open stays so, unless the operator gives the block a line of their own for it.
 func (l *layout) openPort(ctx context.Context, isOff bool) (hasChanged bool, obstacle string, err error) {
 	block := l.listeningBlock()
 	if block == nil {
@@ -51,16 +51,21 @@ func (l *layout) openPort(ctx context.Context, isOff bool) (hasChanged bool, obs
 	present, _ := os.ReadFile(l.dir.file(listenFile)) // A missing file is written.
 	text := listenHeader
 	for _, plain := range block.Find("listen") {
-		host, isWanted := l.hostForHTTPS(plain)
-		line := l.secureListenLine(block, host, plain)
-		if isOff || !isWanted || strings.Contains(text, "listen "+host+":443 ") {
+		host, isWanted := l.hostForHTTPS(block, plain)
+		start := "listen " + host + ":443 "
+		if !isWanted || strings.Contains(text, start) {
 			continue
 		}
-		if err := l.tryPort(ctx, host); err != nil {
-			obstacle = "port 443 is not available: " + err.Error()
-			continue
+		if !strings.Contains(string(present), start) {
+			if isOff {
+				continue
+			}
+			if err := l.tryPort(ctx, host); err != nil {
+				obstacle = "port 443 is not available: " + err.Error()
+				continue
+			}
 		}
-		text += line
+		text += l.secureListenLine(block, host, plain)
 	}
 	return text != string(present), obstacle, writeIfChanged(l.dir.file(listenFile), text)
 }
@@ -75,17 +80,14 @@ func (l *layout) listeningBlock() *nginxconf.Directive {
 	return nil
 }
 
-// hostForHTTPS returns the IP address of a listen directive. It is not wanted if the operator has a default server for its port 443, or has
-// given this block that port.
-func (l *layout) hostForHTTPS(plain *nginxconf.Directive) (host string, isWanted bool) {
+// hostForHTTPS returns the IP address of a listen directive. It is not wanted if the operator has given the block its port 443.
+func (l *layout) hostForHTTPS(block, plain *nginxconf.Directive) (host string, isWanted bool) {
 	if len(plain.Words) < 2 || l.isOwnListen(plain) {
 		return "", false
 	}
 	host, port := splitAddress(plain.Words[1])
-	isRival := func(d *nginxconf.Directive) bool {
-		return !l.isOwnListen(d) && listensAt443(d, host) && (d.File == plain.File || slices.Contains(d.Words, "default_server"))
-	}
-	isWanted = port != 0 && !slices.ContainsFunc(l.http.All(), isRival)
+	isOperators := func(d *nginxconf.Directive) bool { return !l.isOwnListen(d) && listensAt443(d, host) }
+	isWanted = port != 0 && !slices.ContainsFunc(block.Find("listen"), isOperators)
 	if host == "" {
 		host = "*"
 	}
@@ -119,7 +121,13 @@ func (l *layout) secureListenLine(block *nginxconf.Directive, host string, plain
 }
 
 // tryPort listens on port 443 for a moment, unless nginx has it. If another program has it, "nginx -t" passes, and every reload fails.
+// The block has no name, so it gets no visitors beside another default server.
 func (l *layout) tryPort(ctx context.Context, host string) error {
+	for _, d := range l.http.All() {
+		if listensAt443(d, host) && slices.Contains(d.Words, "default_server") {
+			return fmt.Errorf(`it has another default server; delete the word "default_server" in %s, and reload nginx`, nginxroutes.Place(d))
+		}
+	}
 	if slices.ContainsFunc(l.http.All(), func(d *nginxconf.Directive) bool { return listensAt443(d, host) }) {
 		return nil
 	}
