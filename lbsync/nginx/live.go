@@ -20,6 +20,7 @@ var errNoGeneration = errors.New("the file has no generation marker")
 // Sync asks nginx, on new connections, for the generation that it serves. It changes nothing, because nginx needs a
 // reload for every change. If Verify is not set, it only looks at the old workers.
 func (d *Driver) Sync(ctx context.Context, file []byte) (lbsync.SyncResult, error) {
+	d.restoreLocations()
 	found := findProcesses(d.main)
 	visible := len(found.workers) > 0
 	if d.nearby = d.nearby || visible; !visible && len(found.leaving) == 0 && d.isStopped(ctx) {

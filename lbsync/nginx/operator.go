@@ -36,13 +36,13 @@ func (d *Driver) listeners() []string {
 	return append([]string{d.conf.Verify}, d.readServers().Listeners()...)
 }
 
-// operatorFiles implements [lbsync.Target].OperatorFiles.
+// operatorFiles implements [lbsync.Target].OperatorFiles. It also lists the locations while they are missing, to notice their return.
 func (d *Driver) operatorFiles() rejection.Files {
 	own := d.conf.Config
 	check := d.conf.Check.WithFile(own)
 	timeout := d.options.CheckTimeout
 	return rejection.Files{
-		List:  func() []string { return pathsOf(readWithout(d.main, own)) },
+		List:  func() []string { return append(pathsOf(readWithout(d.main, own)), d.conf.Locations) },
 		Check: func(ctx context.Context) error { return check.Run(ctx, timeout) },
 	}
 }

@@ -63,6 +63,13 @@ func (d *Driver) writeLocations() error {
 	return os.Chmod(d.conf.Locations, 0o644)
 }
 
+// restoreLocations writes the file if somebody has deleted it, because nginx could not restart.
+func (d *Driver) restoreLocations() {
+	if _, err := os.Stat(d.conf.Locations); errors.Is(err, fs.ErrNotExist) {
+		_ = d.writeLocations() // nginx's check reports a file that is still missing.
+	}
+}
+
 // isOwnPass reports whether a pass is in one of lbsync's locations.
 func (d *Driver) isOwnPass(p *nginxroutes.Pass) bool {
 	return d.conf.Locations != "" && p.IsNamed() && paths.IsAmong(p.File.Path, []string{d.conf.Locations})

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,20 @@ func TestLocationsKeepForeignFile(t *testing.T) {
 	err := newDriver(t, Settings{Locations: path, Routes: true}).CheckInstalled(t.Context())
 	if now, _ := os.ReadFile(path); err == nil || !strings.Contains(err.Error(), "did not write") || string(now) != own {
 		t.Errorf("got %v, and the file has:\n%s", err, now)
+	}
+}
+
+func TestDeletedLocationsComeBack(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "locations.conf")
+	d := newDriver(t, Settings{Locations: path, Routes: true})
+	if !slices.Contains(d.operatorFiles().List(), path) {
+		t.Error("the status would not notice that the file is back")
+	}
+	if _, err := d.Sync(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(path); !strings.Contains(string(text), "location / {") {
+		t.Errorf("got %v, and the file has:\n%s", err, text)
 	}
 }
 
