@@ -116,6 +116,9 @@ func (b *balancerRole) prepare(ctx context.Context, view *enroll.Answer) (err er
 	}
 	b.plan = nil // Another program may be its load balancer.
 	b.notFresh = fmt.Errorf("port 80 is in use; for a new %s frontend on another port, repeat with --bind", b.proxy())
+	if !b.isNginx && exists(b.path("etc/nginx/nginx.conf")) {
+		b.notFresh = fmt.Errorf("%w; for a new nginx frontend, uninstall HAProxy and repeat", b.notFresh)
+	}
 	return nil
 }
 
