@@ -30,7 +30,7 @@ func judge(b route.Report, question string, wanted route.Route) wait.Answer {
 		return wait.Answer{Outcome: wait.Unrelated, Text: "does not publish this route: " + answer.String()}
 	case slices.Contains(lastingReasons, answer.Reason):
 		return wait.Answer{Outcome: wait.Refused, Text: answer.String()}
-	case answer.Reason == route.Answered && answer.Target == wanted.Target:
+	case answer.Reason == route.Answered && wanted.Target != route.Target{}: // It keeps its previous target while it lacks the new service.
 		return wait.Answer{Outcome: wait.Met, Text: fmt.Sprintf("has the route, but no visitor reaches %s: %s", wanted.Target, answer)}
 	case blocks(b, answer.Fault):
 		return wait.Answer{Outcome: wait.Stalled, Text: answer.String()}

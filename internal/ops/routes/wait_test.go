@@ -62,6 +62,7 @@ func TestWhichAnswersConfirmARoute(t *testing.T) {
 		{"it allows only the previous target", lb1.allowing("*", "blue"), "blue", route.ServiceDenied, fails, early, "does not allow"},
 		{"it denies another target than ours", lb1, "", route.ServiceDenied, fails, early, "does not allow"},
 		{"its own rule answers", lb1, "green", route.Answered, succeeds, early, "no visitor reaches green"},
+		{"its own rule answers, and it lacks the service", lb1, "blue", route.Answered, succeeds, early, "no visitor reaches green"},
 		{"its own rule wins", lb1, "green", route.Shadowed, fails, early, "own configuration takes all its requests"},
 		{"it sees no client's address", lb1, "green", route.SharesIgnored, fails, early, "cannot keep its shares"},
 		{"it refuses the route", lb1, "green", route.Refused, fails, early, "the load balancer refuses it"},
