@@ -76,6 +76,8 @@ func Parse(value string) (Source, error) {
 		}
 		s.Networks = append(s.Networks, network)
 	}
+	slices.SortFunc(s.Networks, netip.Prefix.Compare) // Load balancers with the same networks get the same lines.
+	s.Networks = slices.Compact(s.Networks)
 	return s, nil
 }
 

@@ -12,6 +12,7 @@ func TestParse(t *testing.T) {
 		"proxy-protocol=10.0.0.7/24, ::1":    "proxy-protocol=10.0.0.0/24,::1/128",
 		"CF-Connecting-IP=::ffff:192.0.2.1":  "CF-Connecting-IP=192.0.2.1/32",
 		"X-Forwarded-For=2001:DB8::/32":      "X-Forwarded-For=2001:db8::/32",
+		"X-A=::1,10.0.0.2,10.0.0.1,::1":      "X-A=10.0.0.1/32,10.0.0.2/32,::1/128",
 		"proxy-protocol":                     "is invalid",
 		"proxy-protocol=":                    "is invalid",
 		"Proxy-Protocol=10.0.0.0/8":          "is invalid",

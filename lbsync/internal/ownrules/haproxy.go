@@ -165,7 +165,7 @@ func classifyRequest(words []string) (kind reports.RuleKind, public []string) {
 	case action == "redirect", strings.HasSuffix(action, "-path"):
 		return reports.RedirectRules, beforeCookie(words)
 	case action == "set-src":
-		return reports.AddressRules, words
+		return reports.AddressRules, lowered(words)
 	case strings.HasSuffix(action, "-header") && !proxyHeader.MatchString(words[2]):
 		return reports.RequestHeaderRules, []string{action, strings.ToLower(words[2])}
 	}

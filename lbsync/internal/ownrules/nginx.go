@@ -191,7 +191,9 @@ func classifyDirective(words []string) (kind reports.RuleKind, public []string) 
 			return reports.RedirectRules, words
 		}
 	case "add_header", "proxy_hide_header":
-		return reports.ResponseHeaderRules, beforeCookie(words)
+		if !strings.EqualFold(words[1], "Upgrade") { // That is a line for HTTPS.
+			return reports.ResponseHeaderRules, beforeCookie(words)
+		}
 	case "proxy_set_header", "grpc_set_header":
 		if words[2] != "" && !proxyHeader.MatchString(words[1]) {
 			return reports.RequestHeaderRules, []string{strings.ToLower(words[1])}
@@ -201,7 +203,7 @@ func classifyDirective(words []string) (kind reports.RuleKind, public []string) 
 			return reports.BackendRules, words
 		}
 	case "set_real_ip_from", "real_ip_header", "real_ip_recursive":
-		return reports.AddressRules, words
+		return reports.AddressRules, lowered(words)
 	case "listen":
 		if slices.Contains(words, "proxy_protocol") && portOf(words[1]) != "" {
 			return reports.AddressRules, []string{"proxy_protocol"}

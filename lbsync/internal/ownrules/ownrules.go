@@ -84,6 +84,11 @@ func beforeCookie(words []string) []string {
 	return append(slices.Clone(words[:i]), "cookie")
 }
 
+// lowered returns words in lower case, because the case of a header's name does not matter.
+func lowered(words []string) []string {
+	return strings.Fields(strings.ToLower(strings.Join(words, " ")))
+}
+
 // A collection has the rules of one load balancer, in their order.
 type collection map[reports.RuleKind][]rule
 

@@ -90,6 +90,7 @@ func TestHAProxy(t *testing.T) {
 		"accept-proxy":        {"", "bind :81 accept-proxy", reports.AddressRules},
 		"expect-proxy":        {"", "tcp-request connection expect-proxy layer4 if { src 10.0.0.0/8 }", reports.AddressRules},
 		"set-src":             {"", "http-request set-src req.hdr_ip(x-forwarded-for,-1)", reports.AddressRules},
+		"a header's case":     {"http-request set-src req.hdr_ip(x-real-ip,-1)", "http-request set-src req.hdr_ip(X-Real-IP,-1)", ""},
 		"cut lines":           {"", "if\nhttp-request\nbind\nacl\nacl a\nhttp-request deny if a {", reports.DenialRules},
 		"secret of a user":    secret(auth),
 		"secret in a test":    secret("http-request deny unless { req.hdr(x-key) -m str hunter2 } { url_param(k) hunter2 } { url /?k=hunter2 }"),
@@ -112,6 +113,7 @@ func TestNginx(t *testing.T) {
 		return 308 https://$host;`
 	checkChanges(t, map[string]change{
 		"the product's lines": {"", product, ""},
+		"the lines for HTTPS": {"", "proxy_hide_header Upgrade; add_header Upgrade $http_upgrade always;", ""},
 		"a marked block":      {"", "location /x { # this machine only\ndeny all; }", ""},
 		"a password":          {"", auth, reports.PasswordRules},
 		"a user":              {auth, auth + "\nbob:x", reports.PasswordRules},
@@ -121,6 +123,7 @@ func TestNginx(t *testing.T) {
 		"a redirect's name":   {"if ($host = b.test) { return 301 /; }", "if ($host = a.test) { return 301 /; }", reports.RedirectRules},
 		"an included header":  {"", "include LIST; | add_header A b;", reports.ResponseHeaderRules},
 		"real_ip":             {"set_real_ip_from 10.0.0.1;", "set_real_ip_from 10.0.0.2;", reports.AddressRules},
+		"a header's case":     {"real_ip_header x-real-ip;", "real_ip_header X-Real-IP;", ""},
 		"proxy_protocol":      {"", "listen 81 proxy_protocol;", reports.AddressRules},
 		"a TCP port":          {"", "} } stream { server { listen 5432;", reports.PortRules},
 		"a map": {
