@@ -33,6 +33,8 @@ var ruleKinds = []ruleKind{
 	{reports.BackendRules, "choosing backends", false},
 }
 
+const ifIntended = "For an intended difference, see docs/lbsync.md#your-own-rules."
+
 // A ruleGroup has the load balancers with the same program and the same rules.
 type ruleGroup []snapshot.Balancer
 
@@ -43,7 +45,8 @@ type RuleDifference struct {
 	Machines []string
 }
 
-// RuleDifferences compares each set of rules with one other, so that there are fewer notices than sets.
+// RuleDifferences compares each set of rules with one other, so that there are fewer notices than sets. It prefers one of the same
+// program, whose files can be copied.
 func RuleDifferences(balancers []snapshot.Balancer, routes *snapshot.Routes) (all []RuleDifference) {
 	var byRules groups[string, snapshot.Balancer]
 	for _, b := range balancers {
@@ -57,8 +60,17 @@ func RuleDifferences(balancers []snapshot.Balancer, routes *snapshot.Routes) (al
 		byRules.add(strings.Join(key, "/"), b)
 	}
 	for i, key := range byRules.keys {
+		group := byRules.of[key]
+		var sameProgram, otherProgram []ruleGroup
 		for _, earlier := range byRules.keys[:i] {
-			found, differs := compareRules(byRules.of[earlier], byRules.of[key], routes)
+			if byRules.of[earlier][0].Kind == group[0].Kind {
+				sameProgram = append(sameProgram, byRules.of[earlier])
+			} else {
+				otherProgram = append(otherProgram, byRules.of[earlier])
+			}
+		}
+		for _, earlier := range slices.Concat(sameProgram, otherProgram) {
+			found, differs := compareRules(earlier, group, routes)
 			if differs {
 				all = append(all, found)
 				break
@@ -86,12 +98,14 @@ func compareRules(from, to ruleGroup, routes *snapshot.Routes) (d RuleDifference
 	}
 	var clauses groups[string, string]
 	var files []string
+	isOnlyAddress := true
 	for _, kind := range ruleKinds {
 		clause := kind.compare(from, to)
 		if clause == "" {
 			continue
 		}
 		clauses.add(clause, kind.words)
+		isOnlyAddress = isOnlyAddress && kind.RuleKind == reports.AddressRules
 		set, has := from[0].Rules.Kinds[kind.RuleKind]
 		if !has {
 			set = to[0].Rules.Kinds[kind.RuleKind]
@@ -107,6 +121,9 @@ func compareRules(from, to ruleGroup, routes *snapshot.Routes) (d RuleDifference
 	d.Problem = Problem{
 		Severity: notice, Kind: OfBalancer, Action: copyAdvice(from, to, slices.Compact(files)),
 		Text: fmt.Sprintf("Your own rules on %s differ from those on %s: %s", to, from, strings.Join(parts, "; ")),
+	}
+	if isOnlyAddress {
+		d.Action = "Repeat the join with the right --real-ip on one side, or correct your own lines. " + ifIntended
 	}
 	return d, len(parts) > 0
 }
@@ -134,8 +151,7 @@ func copyAdvice(from, to ruleGroup, files []string) string {
 	if from[0].Kind != to[0].Kind {
 		step = fmt.Sprintf("give %s the same rules (see %s)", to, strings.Join(files, ", "))
 	}
-	return fmt.Sprintf(`If %s is right, %s, and run "systemctl reload %s". For an intended difference, see docs/lbsync.md#your-own-rules.`,
-		from[0].Name, step, to[0].Kind)
+	return fmt.Sprintf(`If %s is right, %s, and run "systemctl reload %s". %s`, from[0].Name, step, to[0].Kind, ifIntended)
 }
 
 func (g ruleGroup) names() (names []string) {

@@ -56,3 +56,27 @@ func TestRuleDifferences(t *testing.T) {
 		}
 	}
 }
+
+func TestRuleAdvice(t *testing.T) {
+	balancer := func(name, program string, kinds ...reports.RuleKind) snapshot.Balancer {
+		rules := &reports.Rules{Kinds: map[reports.RuleKind]reports.RuleSet{}}
+		for _, kind := range kinds {
+			rules.Kinds[kind] = reports.RuleSet{Digest: program, Files: []string{"/etc/" + program}}
+		}
+		return snapshot.Balancer{Name: name, Kind: program, Rules: rules, Prefixes: []string{"/services/web"}}
+	}
+	for want, balancers := range map[string][]snapshot.Balancer{
+		"If vm7 is right, copy the rules in /etc/nginx from there to vm8": {
+			balancer("vm6", "haproxy", reports.PasswordRules), balancer("vm7", "nginx", reports.PasswordRules), balancer("vm8", "nginx"),
+		},
+		"Repeat the join with the right --real-ip": {balancer("vm6", "haproxy", reports.AddressRules), balancer("vm7", "nginx")},
+		"If vm6 is right, copy the rules": {
+			balancer("vm6", "haproxy", reports.AddressRules, reports.PasswordRules), balancer("vm7", "haproxy"),
+		},
+	} {
+		got := RuleDifferences(balancers, &snapshot.Routes{})
+		if len(got) != 1 || !strings.Contains(got[0].Action, want) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+}
