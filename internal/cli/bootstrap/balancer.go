@@ -205,7 +205,9 @@ func (b *balancerRole) start(ctx context.Context) error {
 		b.say("To publish another service, run on a node: %s", setup.RouteExample)
 	}
 	b.warnOfLoopbackHosts(ctx, c)
-	b.sayRuleDifferences(ctx, c)
+	if !b.changesRealIP() { // Otherwise lbsync still reports the previous lines.
+		b.sayRuleDifferences(ctx, c)
+	}
 	return b.awaitHTTPS(ctx, c)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/realip"
@@ -49,6 +50,12 @@ func (b *balancerRole) writesFrontend(plan *setup.FreshPlan) bool {
 	return slices.ContainsFunc(plan.Files, func(f setup.File) bool { return f.Path == b.frontend() })
 }
 
+// changesRealIP reports whether this run edits the frontend of a load balancer that has joined before.
+func (b *balancerRole) changesRealIP() bool {
+	isFirstRun := slices.ContainsFunc(b.plan.Files, func(f setup.File) bool { return f.Path == b.etc("lbsync.yaml") })
+	return !isFirstRun && b.writesFrontend(b.plan)
+}
+
 // sayRealIP says what has come of the flag and of the cluster's value.
 func (b *balancerRole) sayRealIP() {
 	c := b.realIP
@@ -76,7 +83,7 @@ func (b *balancerRole) sayRealIP() {
 	}
 	switch {
 	case b.opts.RealIP == "":
-	case b.opts.RealIP == cmp.Or(c.cluster, realip.None):
+	case strings.EqualFold(b.opts.RealIP, cmp.Or(c.cluster, realip.None)):
 		b.say("Load balancers that join later use the same setting.")
 	default:
 		b.say("Load balancers that join later do not take that over. If they should, run on a node: registry set %s %s",

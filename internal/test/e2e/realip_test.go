@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -190,13 +191,36 @@ func TestRealIPByRepeatedJoin(t *testing.T) {
 	repeat("differs from the cluster")
 }
 
+// The join that ends a difference does not warn of it, although lbsync reports the previous lines for a moment.
+func TestRepeatedJoinOmitsTheEndedDifference(t *testing.T) {
+	runsLight(t)
+	l := newClosedLab(t)
+	first := l.newRented(1)
+	second := l.newRented(2)
+	first.installHAProxy()
+	second.installHAProxy()
+	first.serve(":8080")
+	first.run("init")
+	first.run("join 10.0.0.1 --service web --port 8080 --token " + first.invite("--role host --service web").Token)
+	join := first.invite("--role balancer --reusable").Command
+	first.run(join + " --real-ip X-Real-IP=10.0.9.1,10.0.9.2")
+	second.says(join+" --real-ip none", differs)
+
+	out := second.run(join + " --real-ip x-real-ip=10.0.9.2,10.0.9.1")
+	if strings.Contains(out, differs) || !strings.Contains(out, "use the same setting") {
+		t.Errorf("the join prints:\n%s", out)
+	}
+	pollSlowly(t, time.Minute, "the rules are equal", func() bool { return !strings.Contains(first.run("status --all"), differs) })
+}
+
 func TestManualHasTheLinesOfRealIP(t *testing.T) {
 	blocks := fenced(t, "lbsync.md", "haproxy")
+	blocks = slices.DeleteFunc(blocks, func(block string) bool { return !strings.Contains(block, "acl rc_front") })
 	for i, kind := range []string{"proxy-protocol", "X-Forwarded-For"} {
 		source, err := realip.Parse(kind + "=10.0.9.0/24")
 		must(t, err)
-		if lines := "    " + strings.Join(source.HAProxyLines(), "\n    "); !strings.Contains(lines, strings.TrimSpace(blocks[i+1])) {
-			t.Errorf("the manual has:\n%s\nthe join writes:\n%s", blocks[i+1], lines)
+		if lines := "    " + strings.Join(source.HAProxyLines(), "\n    "); !strings.Contains(lines, strings.TrimSpace(blocks[i])) {
+			t.Errorf("the manual has:\n%s\nthe join writes:\n%s", blocks[i], lines)
 		}
 	}
 }
