@@ -28,7 +28,7 @@ import (
 //go:embed freshnginx.tmpl
 var freshNginxText string
 
-// freshNginxTemplates has "lbsync.yaml" and "frontend.conf" for a fresh nginx.
+// freshNginxTemplates has the files for a fresh nginx.
 var freshNginxTemplates = template.Must(
 	template.Must(configTemplate.Clone()).New("fresh").Funcs(template.FuncMap{"include": includeLine}).Parse(freshNginxText))
 
@@ -50,7 +50,7 @@ type freshNginx struct {
 	conf      *nginxconf.Config
 	http      *nginxconf.Directive
 	// These have no text if they are missing.
-	frontend, pools, locations, config *ownFile
+	frontend, features, pools, locations, config *ownFile
 	// samples are the package's server blocks whose links have to go.
 	samples []*nginxconf.Directive
 }
@@ -76,11 +76,12 @@ func readFreshNginx(f Fresh, tokenFile string) (*freshNginx, error) {
 
 func (s *freshNginx) readFiles() error {
 	dir := filepath.Dir(s.File)
-	var errs [4]error
+	var errs [5]error
 	s.frontend, errs[0] = readOptional(filepath.Join(dir, "conf.d/frontend.conf"))
 	s.pools, errs[1] = readOptional(filepath.Join(dir, "pools.conf"))
 	s.locations, errs[2] = readOptional(filepath.Join(dir, "locations.conf"))
-	s.config, errs[3] = readOptional(s.Config)
+	s.features, errs[3] = readOptional(filepath.Join(dir, "features.conf"))
+	s.config, errs[4] = readOptional(s.Config)
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
@@ -115,8 +116,12 @@ func (s *freshNginx) checkFresh() error {
 			return notFresh("nginx", "it has a site of its own in %s", nginxroutes.Place(d))
 		}
 	}
-	for _, f := range []*ownFile{s.frontend, s.pools, s.locations} {
-		if f != s.frontend && slices.ContainsFunc(s.conf.Main.All(), includes(f.path)) || f == s.frontend && f.text != "" {
+	for _, f := range []*ownFile{s.frontend, s.features, s.pools, s.locations} {
+		isTaken := slices.ContainsFunc(s.conf.Main.All(), includes(f.path))
+		if f == s.frontend {
+			isTaken = f.text != ""
+		}
+		if isTaken {
 			return notFresh("nginx", "its configuration already uses the name %s", f.path)
 		}
 	}
@@ -187,7 +192,8 @@ func (s *freshNginx) missingFiles(ctx context.Context) (files []File, err error)
 		return nil, err
 	}
 	texts := map[*ownFile]string{}
-	for file, name := range map[*ownFile]string{s.frontend: "fresh frontend.conf", s.config: "fresh nginx lbsync.yaml"} {
+	templates := map[*ownFile]string{s.frontend: "fresh frontend.conf", s.features: "fresh features.conf", s.config: "fresh nginx lbsync.yaml"}
+	for file, name := range templates {
 		var text strings.Builder
 		if err := freshNginxTemplates.ExecuteTemplate(&text, name, data); err != nil {
 			return nil, err
@@ -213,7 +219,7 @@ func (s *freshNginx) missingFiles(ctx context.Context) (files []File, err error)
 			files = append(files, File{include.Path, []byte(include.Text), 0o644})
 		}
 	}
-	for _, f := range []*ownFile{s.pools, s.locations, s.frontend, s.config} {
+	for _, f := range []*ownFile{s.pools, s.locations, s.features, s.frontend, s.config} {
 		if f.text == "" || f == s.frontend && texts[f] != f.text {
 			files = append(files, File{f.path, []byte(texts[f]), f.mode})
 		}
@@ -225,13 +231,13 @@ func (s *freshNginx) missingFiles(ctx context.Context) (files []File, err error)
 type nginxData struct {
 	connection
 	StateDir, Header, Dir, Service, Others string
-	Frontend, Pools, Locations             string
+	Frontend, Features, Pools, Locations   string
 	Check, Reload                          config.Command
 	Listen, IPv6Bind                       string
 	// InHTTP and InServer are the paths of the files for HTTPS.
-	InHTTP                   string
-	InServer                 []string
-	HasHTTP2, AddsMinTimeout bool
+	InHTTP                  string
+	InServer                []string
+	HasHTTP2, HasMinTimeout bool
 }
 
 // templateData also returns the files for HTTPS, which need the cluster's CA.
@@ -239,7 +245,7 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 	data = nginxData{
 		connection: connection{Endpoints: s.Endpoints, TLS: s.TLS, TokenFile: s.tokenFile, Name: s.Name},
 		StateDir:   s.StateDir, Header: frontendHeader, Dir: servicesDir, Service: s.Service, Others: names{s.Service: true}.free("others"),
-		Frontend: s.frontend.path, Pools: s.pools.path, Locations: s.locations.path,
+		Frontend: s.frontend.path, Features: s.features.path, Pools: s.pools.path, Locations: s.locations.path,
 		Check: s.command("-t"), Reload: s.command("-s", "reload"),
 	}
 	bind, err := s.checkOptions()
@@ -261,7 +267,7 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 	}
 	var errs [2]error
 	data.HasHTTP2, errs[0] = nginxKnows(ctx, s.program, "http2 on;")
-	data.AddsMinTimeout, errs[1] = nginxKnows(ctx, s.program, minTimeout+" 5s;")
+	data.HasMinTimeout, errs[1] = nginxKnows(ctx, s.program, minTimeout+" 5s;")
 	return data, includes, cmp.Or(errs[:]...)
 }
 

@@ -126,7 +126,7 @@ func carryOutNginx(t *testing.T, f setup.Fresh) (names []string) {
 func TestFreshNginxKeepsItsFrontend(t *testing.T) {
 	t.Parallel()
 	f, dir := newFreshNginx(t, nil)
-	all := []string{"-default", "listen.conf", "server.conf", "http.conf", "pools.conf", "locations.conf", "frontend.conf", "lbsync.yaml"}
+	all := strings.Fields("-default listen.conf server.conf http.conf pools.conf locations.conf features.conf frontend.conf lbsync.yaml")
 	if d := cmp.Diff(all, carryOutNginx(t, f)); d != "" {
 		t.Error(d)
 	}
@@ -134,13 +134,16 @@ func TestFreshNginxKeepsItsFrontend(t *testing.T) {
 		t.Errorf("a second run changes %v", again)
 	}
 
-	for _, name := range []string{"https", "pools.conf", "locations.conf", "lbsync.yaml"} {
+	for _, name := range []string{"https", "pools.conf", "locations.conf", "features.conf", "lbsync.yaml"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	frontend := dir + "/conf.d/frontend.conf"
 	sound := read(t, frontend)
+	if strings.Contains(sound, "http2 on") || strings.Contains(sound, "keepalive_min_timeout") {
+		t.Errorf("an older nginx rejects this frontend:\n%s", sound)
+	}
 	write(t, frontend, strings.Replace(sound, "\n", "\ntypo on;\n", 1))
 	if _, err := f.PlanNginx(t.Context()); err == nil || !strings.Contains(err.Error(), frontend+", line 2: ") {
 		t.Errorf("with a typo: %v", err)
