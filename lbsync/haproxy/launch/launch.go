@@ -30,8 +30,23 @@ type Launch struct {
 }
 
 // Find returns how each HAProxy on this machine was started. If none runs, it returns how the service would start it, if there is one.
-func Find() (found []Launch) {
+func Find() []Launch {
 	all := procs.Named(isHAProxy)
+	found := ofMasters(all)
+	if len(found) == 0 && len(all) > 0 { // A master may have forked its first worker and executed itself since the list was read.
+		found = ofMasters(procs.Named(isHAProxy))
+	}
+	if len(found) > 0 {
+		return found
+	}
+	if u, ok := readUnit(unitDirs, "haproxy.service"); ok {
+		found = append(found, u.launch())
+	}
+	return found
+}
+
+// ofMasters returns how the masters among HAProxy's processes were started.
+func ofMasters(all []procs.Process) (found []Launch) {
 	for _, master := range all {
 		if isWorker := slices.ContainsFunc(all, func(m procs.Process) bool { return m.PID == master.Parent }); isWorker {
 			continue
@@ -47,12 +62,6 @@ func Find() (found []Launch) {
 				break
 			}
 		}
-	}
-	if len(found) > 0 {
-		return found
-	}
-	if u, ok := readUnit(unitDirs, "haproxy.service"); ok {
-		found = append(found, u.launch())
 	}
 	return found
 }
