@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"rollcall/internal/base/atomicfile"
 	"rollcall/internal/base/smallfile"
@@ -25,17 +26,27 @@ func (d *Driver) renderLocationMaps(pools []Pool) string {
 	var upstreams []nginxlocations.Upstream
 	for _, p := range pools {
 		upstreams = append(upstreams, nginxlocations.Upstream{
-			Key: keys.hostKey(p.Name), IsEmpty: !p.hasServer(), Balancing: d.options.Services[p.service].Balancing,
+			Key: keys.hostKey(p.Name), IsEmpty: !p.hasServer(), KeepsConnections: !slices.Contains(p.Lines, keepNone),
+			Balancing: d.options.Services[p.service].Balancing,
 		})
 	}
 	return nginxlocations.Maps(upstreams)
 }
 
-// withoutCounting503 keeps nginx from taking hosts out for their 503s, which it does where it retries those. One page that is unavailable
-// at all hosts would then fail the others, too.
-func withoutCounting503(s config.Service) config.Service {
+// serviceFor returns a service with the defaults that lbsync's locations need.
+func (d *Driver) serviceFor(name string) config.Service {
+	s := d.options.Services[name]
+	if d.conf.Locations == "" {
+		return s
+	}
+	// nginx takes a host out for the 503s that it retries. One page that is unavailable at all hosts would then fail the others, too.
 	if s.RetryOn == setting.Unavailable && s.MaxFails == nil {
 		s.MaxFails = new(0)
+	}
+	// A busy Node or Puma serves kept connections first, and Node resets those whose requests have waited too long.
+	extra := s.ExtraLines(extraKey)
+	if s.Protocol != setting.H2C && !hasDirective(extra, "keepalive", "keepalive_timeout") {
+		s.Extra = map[string]string{extraKey: strings.Join(append(extra, keepNone), "\n")}
 	}
 	return s
 }

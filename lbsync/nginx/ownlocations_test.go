@@ -82,3 +82,19 @@ func TestCookieValueMatchesHAProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestLocationsReuseConnectionsOnRequest(t *testing.T) {
+	conf := Settings{Config: "pools.conf", Locations: "locations.conf", Services: []string{"web"}, Routes: true}
+	for extra, reuses := range map[string]bool{"": false, "least_conn;": false, "keepalive 32;": true} {
+		service := config.Service{Balancing: config.Balancing{Extra: map[string]string{extraKey: extra}}}
+		target, err := NewTarget(conf, Options{Services: map[string]config.Service{"web": service}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, _ := target.Driver.Render([]pool.Pool{newPoolOf(t, "web", "10.0.0.4")})
+		has := func(words string) bool { return strings.Contains(string(text), words) }
+		if has("keepalive ") != reuses || has(`default close; web "";`) != reuses || !has(extra) {
+			t.Errorf("with %q:\n%s", extra, text)
+		}
+	}
+}

@@ -38,7 +38,7 @@ func loadTemplate(path string) (*template.Template, error) {
 func (d *Driver) Render(pools []pool.Pool) ([]byte, error) {
 	view := View{Block: d.marker.block()}
 	for _, p := range pools {
-		view.Pools = append(view.Pools, newPool(p, withoutCounting503(d.options.Services[p.Name])))
+		view.Pools = append(view.Pools, newPool(p, d.serviceFor(p.Name)))
 	}
 	var out bytes.Buffer
 	if err := d.template.Execute(&out, view); err != nil {

@@ -115,6 +115,7 @@ func (n *joinedNginx) passesHeaders(t *testing.T) {
 	for name, service := range map[string]string{"www.example.com": "web", apiName + ":8000": "api"} {
 		got := n.visit(t, name, "/", header).Result
 		isRight := strings.HasPrefix(got, service+"\nHost: "+name+"\n") && strings.Contains(got, "X-Forwarded-For: 127.1.2.3\r\n")
+		isRight = isRight && strings.Contains(got, "Connection: close\r\n")
 		if !isRight || strings.Contains(got, forged) || strings.Contains(got, "h2c") {
 			t.Errorf("for %s, the host sees %.600q", name, strings.ReplaceAll(got, "cccc", ""))
 		}

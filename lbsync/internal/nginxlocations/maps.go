@@ -29,6 +29,8 @@ type Upstream struct {
 	Key string
 	// IsEmpty is true if none of its servers takes requests.
 	IsEmpty bool
+	// KeepsConnections is true if it uses a connection for several requests.
+	KeepsConnections bool
 	config.Balancing
 }
 
@@ -36,7 +38,8 @@ type Upstream struct {
 const mapsFormat = `
 # Locations: $rollcall_location is the one with the settings of the request's service.
 map $http_upgrade $rollcall_upgrade { default $http_upgrade; ~*h2c ""; }
-map $rollcall_upgrade $rollcall_connection { default upgrade; "" ""; }
+map $rollcall_route $rollcall_close { default close;%s }
+map $rollcall_upgrade $rollcall_connection { default upgrade; "" $rollcall_close; }
 map $http_host $rollcall_port { default ""; "~(?<rollcall_digits>:[0-9]+)$" $rollcall_digits; }
 map $http_x_forwarded_proto $rollcall_proto { default $scheme; https https; }
 map "$rollcall_connection $http_accept $content_type" $rollcall_kind {
@@ -52,7 +55,7 @@ map "$rollcall_connection $http_accept $content_type" $rollcall_kind {
 
 // Maps returns the blocks that define $rollcall_location. They belong in the file of the upstreams.
 func Maps(upstreams []Upstream) string {
-	var blocks, entries strings.Builder
+	var keeping, blocks, entries strings.Builder
 	variables := map[string]string{}
 	variableFor := func(b config.Balancing) string {
 		body := byKind(b)
@@ -64,6 +67,9 @@ func Maps(upstreams []Upstream) string {
 	}
 	usual := variableFor(config.Balancing{})
 	for _, u := range upstreams {
+		if u.KeepsConnections {
+			fmt.Fprintf(&keeping, ` %s "";`, u.Key)
+		}
 		value := unavailable
 		if !u.IsEmpty {
 			value = variableFor(u.Balancing)
@@ -72,7 +78,7 @@ func Maps(upstreams []Upstream) string {
 			fmt.Fprintf(&entries, "    %s %s;\n", u.Key, value)
 		}
 	}
-	return fmt.Sprintf(mapsFormat, &blocks, usual, unavailable, &entries)
+	return fmt.Sprintf(mapsFormat, &keeping, &blocks, usual, unavailable, &entries)
 }
 
 // byKind returns the entries that select a service's location by the kind of request.
