@@ -3,8 +3,8 @@ package main
 // joinedNginxMutants break what "registry join" gives a fresh nginx.
 var joinedNginxMutants = []mutant{
 	{"joined nginx: a static site counts as the welcome page", "lbsync/setup/nginxsample.go",
-		"len(d.Words) != 2 || !hasOnlySamplePages(filepath.Clean(d.Words[1]))",
-		"len(d.Words) != 2"},
+		"!hasOnlySamplePages(filepath.Clean(d.Words[1]))",
+		`filepath.Clean(d.Words[1]) == "never"`},
 	{"joined nginx: a location is lost when the upstreams go back", "lbsync/nginx/ownlocations.go",
 		"nginxlocations.File(present, upstreams)",
 		"nginxlocations.File(upstreams)"},
