@@ -172,19 +172,19 @@ func (p *published) setRound(step Step, err error, rejected rejection.Place, des
 	p.stats.Generation = applied
 }
 
-// succeed takes over what a former target has published.
-func (p *published) succeed(former *published, view serving.View, services []string) {
-	stats, delays := former.snapshotStats()
-	status := former.latestStatus()
+// succeed takes over what a previous target has published.
+func (p *published) succeed(previous *published, view serving.View, services []string) {
+	stats, delays := previous.snapshotStats()
+	status := previous.latestStatus()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.probes = former.probes
-	p.rejectedInRound = former.rejectedInRound
-	p.rejectedOnDisk = former.rejectedOnDisk
-	p.publicError = former.publicError
+	p.probes = previous.probes
+	p.rejectedInRound = previous.rejectedInRound
+	p.rejectedOnDisk = previous.rejectedOnDisk
+	p.publicError = previous.publicError
 	p.stats, p.delays, p.status, p.view = stats, delays, status, view
-	p.stalled, p.stalledSince = former.stalled, former.stalledSince // Nobody changes them any more.
-	p.status.Services, p.status.Refused = services, nil             // They are found again if they are still refused.
+	p.stalled, p.stalledSince = previous.stalled, previous.stalledSince // Nobody changes them any more.
+	p.status.Services, p.status.Refused = services, nil                 // They are found again if they are still refused.
 }
 
 func (p *published) snapshotStatus() TargetStatus {

@@ -149,7 +149,7 @@ type Driver struct {
 	health       *healthKeeper
 	outliers     *outlierKeeper
 	routes       routes // only ReadTraffic uses them
-	// frontends are those of the latest ReadTraffic.
+	// frontends has the counters that the latest ReadTraffic has read.
 	frontends map[string]traffic.Frontend
 	// responseTimeouts are those that the operator has set, by service. naming guards them.
 	responseTimeouts map[string]time.Duration

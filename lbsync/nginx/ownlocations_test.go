@@ -74,7 +74,7 @@ func TestDeletedLocationsComeBack(t *testing.T) {
 	}
 }
 
-// The values are those of HAProxy 2.6 with "dynamic-cookie-key web".
+// HAProxy 2.6 has computed these values, with "dynamic-cookie-key web".
 func TestCookieValueMatchesHAProxy(t *testing.T) {
 	for addr, want := range map[string]string{"10.0.0.4:8080": "0f18c841caad715b", "[2001:db8::1]:80": "3a645f384d6e543b"} {
 		if got := cookieValue("web", netip.MustParseAddrPort(addr)); got != want {

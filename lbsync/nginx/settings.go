@@ -23,7 +23,7 @@ type Settings struct {
 	// Routes has the file define $rollcall_route, which the operator's location uses by [RouteRules].
 	Routes bool `yaml:"routes"`
 	// Locations is the path of a second file, for the operator's server block. It has "location /", which follows the routes and the
-	// settings of each service. Empty is none.
+	// settings of each service. If it is empty, lbsync writes no locations.
 	Locations string `yaml:"locations"`
 	// Zone is the balancer's availability zone: servers of other zones become backups. Empty is none.
 	Zone string `yaml:"zone"`

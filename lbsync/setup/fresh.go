@@ -24,7 +24,7 @@ import (
 )
 
 // Fresh describes the setup of an HAProxy that has no frontend, listen or backend section yet, or of an nginx without sites.
-// Empty paths are those of Debian.
+// Empty paths default to Debian's.
 type Fresh struct {
 	// File is haproxy.cfg. It is never changed: frontend.cfg, pools.cfg and routes.map are created beside it.
 	File string

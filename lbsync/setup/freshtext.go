@@ -36,7 +36,7 @@ func (o Options) fresh() Fresh {
 	return f
 }
 
-// proposeFresh returns [ErrNotFresh] if the configuration is that of another kind of proposal.
+// proposeFresh returns [ErrNotFresh] if HAProxy has a configuration to import.
 func proposeFresh(ctx context.Context, o Options) (*freshProposal, error) {
 	site, err := readFresh(o.fresh(), o.TokenFile)
 	if err != nil {

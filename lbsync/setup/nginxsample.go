@@ -61,7 +61,7 @@ func hasOnlySamplePages(root string) bool {
 	return false
 }
 
-// sampleLink returns the symbolic link that enables a sample, as in Debian's sites-enabled; empty if there is none.
+// sampleLink returns the symbolic link that enables a sample, as in Debian's sites-enabled, or "".
 func sampleLink(sample *nginxconf.Directive, conf *nginxconf.Config) string {
 	isItsFile := func(d *nginxconf.Directive) bool { return len(d.Block) == 1 && d.Block[0] == sample && d.Name() == "" }
 	if _, err := os.Readlink(sample.File.Path); err != nil || !slices.ContainsFunc(conf.Main.All(), isItsFile) {

@@ -13,12 +13,11 @@ func (j *joiner) monitoringFiles() []file {
 	if j.role == pki.Node || j.role.IsHooks() || j.joined != nil {
 		return nil
 	}
-	hasJoined := func(role pki.Role) bool { return exists(j.path("var/lib/rollcall", string(role), "cert.pem")) }
 	var s monitoring.Settings
-	if !hasJoined(pki.Host) {
+	if !j.hasJoinedAs(pki.Host) {
 		s.Agent = monitoring.AgentAddress
 	}
-	if !hasJoined(pki.Balancer) && !strings.HasSuffix(j.opts.Bind, monitoring.LbsyncAddress) {
+	if !j.hasJoinedAs(pki.Balancer) && !strings.HasSuffix(j.opts.Bind, monitoring.LbsyncAddress) {
 		s.Lbsync = monitoring.LbsyncAddress
 	}
 	return []file{{path: monitoring.Path(j.tls()), mode: publicMode, content: s.Text()}}

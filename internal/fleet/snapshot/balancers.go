@@ -198,7 +198,7 @@ type Balancer struct {
 	Since   time.Time `json:"-"`
 	// SettingsFault says which of its settings lbsync cannot use.
 	SettingsFault string `json:"-"`
-	// Rules, Newer and MoreNewer are those of its [reports.Member].
+	// Rules, Newer and MoreNewer are copied from its [reports.Member].
 	Rules     *reports.Rules   `json:"-"`
 	Newer     []reports.Change `json:"-"`
 	MoreNewer int              `json:"-"`

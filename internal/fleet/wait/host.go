@@ -67,7 +67,7 @@ type Host struct {
 	// By the ids of balancers: their latest answers that were worth a line, and whether they have had the host.
 	answers map[string]Answer
 	listed  map[string]bool
-	// excluding is that of the observations.
+	// excluding has the ids of the balancers that have excluded the host.
 	excluding map[string]bool
 	// holders are the labels of the balancers that have held the host under another prefix.
 	holders map[string]bool

@@ -24,7 +24,7 @@ const Manual = "docs/lbsync.md#the-visitors-address"
 const (
 	// maxText leaves room in a join request.
 	maxText = 8 << 10
-	// minBits is that of the widest private network, fc00::/7.
+	// minBits is the prefix length of the widest private network, fc00::/7.
 	minBits = 7
 )
 
@@ -32,7 +32,7 @@ const (
 type Source struct {
 	// Header has the address as its last value. It is empty for the PROXY protocol.
 	Header string
-	// Networks are those of the proxies. Nobody else is believed.
+	// Networks contain the proxies. No other sender is trusted.
 	Networks []netip.Prefix
 }
 

@@ -109,7 +109,7 @@ func (m *Meter) addFrontends(now time.Time, frontends map[string]Frontend) {
 	}
 }
 
-// Mismatch returns one that keeps a frontend from serving; zero if there is none.
+// Mismatch returns why a frontend refuses all requests, or the zero value.
 func (m *Meter) Mismatch() Mismatch {
 	for _, name := range slices.Sorted(maps.Keys(m.frontends)) {
 		switch f := m.frontends[name]; {

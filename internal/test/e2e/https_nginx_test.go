@@ -35,7 +35,7 @@ func TestHTTPSWithNginx(t *testing.T) {
 func TestHTTPSWithJoinedNginx(t *testing.T) {
 	site, ca, b := startNginxWithCA(t, withFreshNginx)
 	frontend := readFile(t, b.Frontend)
-	rival, err := new(net.ListenConfig).Listen(t.Context(), "tcp", ca.balancerIP(1)+":443")
+	otherProgram, err := new(net.ListenConfig).Listen(t.Context(), "tcp", ca.balancerIP(1)+":443")
 	must(t, err)
 	site.run(t, "https enable ops@example.com --ca "+ca.url)
 	pollSlowly(t, time.Minute, "the port is named", func() bool {
@@ -43,7 +43,7 @@ func TestHTTPSWithJoinedNginx(t *testing.T) {
 		return strings.Contains(said, "port 443 is not available")
 	})
 	site.run(t, "service set web --balance leastconn --wait 30s")
-	must(t, rival.Close())
+	must(t, otherProgram.Close())
 	pollSlowly(t, time.Minute, "nginx takes the port", func() bool {
 		_, said := site.ask(t.Context(), "https", "ls")
 		return !strings.Contains(said, "port 443")

@@ -64,7 +64,7 @@ func testApplicationOnLoopback(t *testing.T, install func(*rootDir), pools strin
 	first.answersAlone(first)
 	first.eventually("status", "Status:          ok")
 
-	// The other load balancer goes on with the same address on loopback.
+	// The other load balancer keeps using the same address on loopback.
 	first.says("drain web/vm1 --wait 20s", "vm1 "+pools+": has no session with it")
 	second.answersAlone(second)
 	if got := first.visit(); strings.Contains(got, "10.0.0.") {

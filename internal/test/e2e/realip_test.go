@@ -23,7 +23,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// cloudIP is the address from which the proxies in front connect. It is that of newClient(cloudClient).
+// cloudIP is the address from which the proxies in front connect. newClient(cloudClient) also has it.
 const (
 	cloudIP     = "127.0.1.8"
 	cloudClient = 8

@@ -125,7 +125,7 @@ func namesCertificate(d *nginxconf.Directive) bool {
 }
 
 // pathOf returns the file that a directive names.
-func (l *layout) pathOf(d *nginxconf.Directive) string { return withoutLinks(l.writtenPathOf(d)) }
+func (l *layout) pathOf(d *nginxconf.Directive) string { return paths.Resolve(l.writtenPathOf(d)) }
 
 // writtenPathOf does not follow symbolic links.
 func (l *layout) writtenPathOf(d *nginxconf.Directive) string {
@@ -134,12 +134,4 @@ func (l *layout) writtenPathOf(d *nginxconf.Directive) string {
 		path = filepath.Join(filepath.Dir(l.config.Main.File.Path), path)
 	}
 	return path
-}
-
-func withoutLinks(path string) string {
-	resolved, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return path
-	}
-	return resolved
 }

@@ -13,6 +13,7 @@ import (
 	"rollcall/lbsync/internal/certs"
 	"rollcall/lbsync/internal/nginxconf"
 	"rollcall/lbsync/internal/nginxroutes"
+	"rollcall/lbsync/internal/paths"
 )
 
 // The server block of "registry join" includes lbsync's files from the start. One of them opens port 443 once the cluster has HTTPS.
@@ -95,7 +96,7 @@ func (l *layout) hostForHTTPS(block, plain *nginxconf.Directive) (host string, i
 }
 
 func (l *layout) isOwnListen(d *nginxconf.Directive) bool {
-	return withoutLinks(d.File.Path) == withoutLinks(l.dir.file(listenFile))
+	return paths.Resolve(d.File.Path) == paths.Resolve(l.dir.file(listenFile))
 }
 
 func listensAt443(d *nginxconf.Directive, host string) bool {

@@ -121,9 +121,9 @@ func (o *Outlet) readLayout(ctx context.Context, dir ownDir, isOff bool) (l *lay
 
 // read leaves lbsync's files empty, except for the listen lines.
 func (o *Outlet) read(dir ownDir) *nginxconf.Config {
-	own := withoutLinks(string(dir))
+	own := paths.Resolve(string(dir))
 	isWanted := func(path string) bool {
-		return path != o.nginx.Upstreams && (filepath.Dir(withoutLinks(path)) != own || filepath.Base(path) == listenFile)
+		return path != o.nginx.Upstreams && (filepath.Dir(paths.Resolve(path)) != own || filepath.Base(path) == listenFile)
 	}
 	return nginxconf.ReadSome(o.nginx.Main, isWanted)
 }

@@ -8,6 +8,7 @@ import (
 
 	"rollcall/internal/model/https"
 	"rollcall/lbsync/internal/certs"
+	"rollcall/lbsync/internal/paths"
 )
 
 // A plan says how much of a goal nginx reaches once it has loaded the files on the disk.
@@ -24,7 +25,7 @@ type plan struct {
 
 func newPlan(goal certs.Goal, copies, placeholders copyNames, l *layout) *plan {
 	p := &plan{Goal: goal, layout: l, copies: copies, placeholders: placeholders, direct: map[string]https.Name{}}
-	dir := withoutLinks(goal.Dir.Certs())
+	dir := paths.Resolve(goal.Dir.Certs())
 	for _, f := range goal.Files {
 		if path := filepath.Join(dir, filepath.Base(goal.Dir.File(f.Name))); l.named[path] {
 			p.direct[path] = f.Name

@@ -23,7 +23,7 @@ const (
 	nginxTimeout = time.Minute
 )
 
-// An Upstream is that of one service.
+// An Upstream describes one service's upstream block.
 type Upstream struct {
 	// Key is its name as a key of a map.
 	Key string

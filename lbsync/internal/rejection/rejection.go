@@ -28,7 +28,7 @@ var wordForm = regexp.MustCompile(`\[ALERT\].* unable to find required \w+: '([^
 // includeHeader begins the files of lbsync that the operator's server block includes.
 const includeHeader = "# lbsync writes this file"
 
-// A Place is a line of a file. The zero value is none.
+// A Place is a line of a file. The zero value means that no line is known.
 type Place struct{ Path, Line string }
 
 // Find returns the place of the first fault in the error of a check or a reload, unless that is in lbsync's own file.
@@ -75,7 +75,7 @@ func (f Files) search(use *regexp.Regexp, own string) Place {
 	return Place{}
 }
 
-// isOperators reports whether a path is that of a file, so that it is no quoted word, and neither lbsync's file nor a candidate for it.
+// isOperators reports whether a path names an existing file, other than lbsync's file and its candidates. A quoted word names no file.
 func isOperators(path, own string) bool {
 	info, err := os.Stat(path)
 	isCandidate := strings.Contains(filepath.Base(path), ".rollcall-")
