@@ -17,6 +17,7 @@ type state struct {
 	essential     []Key
 	retention     time.Duration
 	age           journalAge
+	isOverloaded  func() bool // may be nil
 	log           *slog.Logger
 	stats         *counters
 
@@ -30,6 +31,7 @@ type state struct {
 	hadPeers   bool      // whether there ever was another node, or one was expected
 	unclean    bool      // a replacement of the copy has begun and not ended
 	lastTick   time.Time // when Run last showed that it is awake; zero while it does not run
+	lastUpkeep time.Time
 	pending    map[Key]*pendingHeartbeat
 	disputed   []disputedExpiry // expiries that an owner may object to, the earliest first
 
@@ -52,6 +54,7 @@ func newState(o Options) state {
 		limits:        o.Limits,
 		essential:     o.Essential,
 		retention:     o.Retention,
+		isOverloaded:  o.IsOverloaded,
 		log:           o.Log,
 		stats:         new(counters),
 		tree:          newTree(d),

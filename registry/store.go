@@ -41,6 +41,8 @@ type Options struct {
 	ExpectsPeers bool
 	// ClockSkew returns by how much this machine's clock is wrong, for tests; nil means 0.
 	ClockSkew func() time.Duration
+	// IsOverloaded reports whether heartbeats may be waiting for this node. Leases run slower meanwhile. It must be quick; nil means never.
+	IsOverloaded func() bool
 	// Limits bound what clients may make the node hold; the zero value sets no limit.
 	Limits Limits
 	// Essential are the directories that a full store still takes writes in: they may exceed

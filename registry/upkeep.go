@@ -12,6 +12,10 @@ const upkeepInterval = 200 * time.Millisecond
 // or a virtual machine that stood still.
 const pauseLimit = time.Second
 
+// overloadSlowdown is how many times as long a lease lasts while the node is overloaded. So hosts outlive a long wait for the node, and a
+// dead one still leaves in an overload that does not end.
+const overloadSlowdown = 8
+
 // forgetBatch bounds how many tombstones are dropped while the mutex is held once.
 const forgetBatch = 256
 
@@ -21,6 +25,7 @@ func (s *Store) upkeep() {
 	s.forgetDue()
 	s.update(func(now time.Time) {
 		s.compensate(now)
+		s.slowLeases(now)
 		s.saveAge(now)
 		s.takeOverOverdue(now)
 		s.mergeUndisputed(now)
@@ -48,6 +53,15 @@ func (s *state) compensate(now time.Time) {
 		s.log.Warn("process was paused; extending all leases by the length of the pause", "pause", late.String())
 	}
 	s.lastTick = now
+}
+
+// slowLeases adds most of the time since the previous upkeep to all deadlines, if the node is overloaded.
+func (s *state) slowLeases(now time.Time) {
+	passed := min(now.Sub(s.lastUpkeep), upkeepInterval+pauseLimit) // More is a pause.
+	s.lastUpkeep = now
+	if s.isOverloaded != nil && s.isOverloaded() && !s.leases.held {
+		s.leases.epoch = s.leases.epoch.Add(passed - passed/overloadSlowdown)
+	}
 }
 
 // forgetDue drops the tombstones whose retention is over. It releases the mutex between batches.

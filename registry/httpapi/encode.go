@@ -72,7 +72,7 @@ func sizeOf(l registry.Listing, withVersions bool) int {
 
 // appendListing encodes a node with its entries.
 func appendListing(b []byte, l registry.Listing, now time.Time, versions *registry.Store) []byte {
-	b = appendHead(b, l.Node, now, false)
+	b = appendHead(b, l.Node, shownAt(l.Node, now), false)
 	if versions != nil && !l.IsDir() {
 		b = appendVersion(b, versions.VersionOf(l.Node))
 	}
@@ -88,6 +88,15 @@ func appendListing(b []byte, l registry.Listing, now time.Time, versions *regist
 		b = append(b, ']')
 	}
 	return appendTail(b, l.Node)
+}
+
+// shownAt returns the time as of which a read shows a node. A pause or an overload can extend a lease beyond its expiration. Its last second
+// is shown then, because an entry without a TTL looks permanent.
+func shownAt(n *registry.Node, now time.Time) time.Time {
+	if !n.HasLease() || n.Expiration(now).After(now) {
+		return now
+	}
+	return n.Expiration(now).Add(-time.Second)
 }
 
 // appendHead encodes a node up to where its entries go. The root does not show its
@@ -156,7 +165,7 @@ func appendString(b []byte, s string) []byte {
 func nextTick(l registry.Listing, now time.Time) time.Time {
 	var first time.Time
 	if l.HasLease() {
-		left := l.Expiration(now).Sub(now)
+		left := l.Expiration(now).Sub(shownAt(l.Node, now))
 		first = now.Add((left-1)%time.Second + 1)
 	}
 	for _, entry := range l.Entries {

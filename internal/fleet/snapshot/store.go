@@ -68,7 +68,8 @@ func (s *Store) appendFiles(files []File, l registry.Listing, now time.Time) []F
 	default:
 		entry := hoststate.Entry{Value: l.Value, Since: l.Since()}
 		if l.HasLease() {
-			entry.TTL, entry.Left = l.TTL(), time.Duration(max(l.TTLSeconds(now), 0))*time.Second
+			entry.TTL = l.TTL()
+			entry.Left = time.Duration(max(l.TTLSeconds(now), 1)) * time.Second // The node may have extended the lease.
 		}
 		files = append(files, File{string(l.Key), entry, l.ModifiedIndex})
 	}
