@@ -102,7 +102,7 @@ func (cl *ClientLimits) Bound(s *http.Server, l net.Listener) net.Listener {
 // ownConn finds the connection that Accept returned, also below others such as that of TLS.
 func ownConn(c net.Conn) (own *conn, ok bool) {
 	if upper, is := c.(interface{ NetConn() net.Conn }); is {
-		c = upper.NetConn()
+		return ownConn(upper.NetConn())
 	}
 	own, ok = c.(*conn)
 	return own, ok

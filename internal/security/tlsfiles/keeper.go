@@ -207,10 +207,23 @@ func (k *Keeper) Listen(server *http.Server, l net.Listener) net.Listener {
 	k.rememberClients(server)
 	return tls.NewListener(l, &tls.Config{
 		MinVersion: tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			return k.current.Load().conf, nil
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			err := awaitTurn(hello)
+			return k.current.Load().conf, err
 		},
 	})
+}
+
+// An admitter is a connection that may delay or refuse its handshake.
+type admitter interface {
+	Admit(*tls.ClientHelloInfo) error
+}
+
+func awaitTurn(hello *tls.ClientHelloInfo) error {
+	if c, ok := hello.Conn.(admitter); ok {
+		return c.Admit(hello)
+	}
+	return nil
 }
 
 // Stats are the figures of a Keeper.
