@@ -56,6 +56,9 @@ type Options struct {
 	// Warn returns what is suspicious about an entry that a client has written, in ASCII; mostly nothing. It is not asked about heartbeats.
 	// Nil warns of nothing.
 	Warn func(entry *registry.Node, from netip.Addr) string
+	// Quiet is called for each entry of a joined host's heartbeat. It reports whether nobody has a question for the entry's agent, and the
+	// request's connection will be closed when somebody has. The response says so, and the agent then needs no watch. It may be nil.
+	Quiet func(r *http.Request, entry registry.Key) bool
 	// Refuse returns why requests for keys cannot be answered yet, nil when they can. A node that
 	// has not synced refuses them, because half a directory is worse than none. It is called for
 	// each request. Nil refuses none.

@@ -36,10 +36,37 @@ func (a *api) heartbeats(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	others := a.store.Renew(all, ttl, clientOf(r).As16())
+	var asked []registry.Key
+	if prefersMinimal(r) {
+		asked = a.markQuiet(w, r, all)
+	}
 	buf := buffers.Get().(*[]byte)
 	defer putBuffer(buf)
-	*buf = appendRenewed((*buf)[:0], len(all)-len(others), others)
+	*buf = appendRenewed((*buf)[:0], len(all)-len(others), others, asked)
 	a.write(w, http.StatusOK, a.store.Index(), *buf)
+}
+
+// quietHeader says of a heartbeat's entries what [Options.Quiet] does.
+const quietHeader = "X-Rollcall-Quiet"
+
+var quietValue = []string{"1"}
+
+func (a *api) isQuiet(r *http.Request, entry registry.Key) bool {
+	return a.opts.Quiet != nil && a.opts.Quiet(r, entry)
+}
+
+// markQuiet sets the header if some entries are quiet, and then returns the exceptions.
+func (a *api) markQuiet(w http.ResponseWriter, r *http.Request, all []registry.Heartbeat) (asked []registry.Key) {
+	for _, h := range all {
+		if !a.isQuiet(r, h.Key) {
+			asked = append(asked, h.Key)
+		}
+	}
+	if len(asked) == len(all) {
+		return nil
+	}
+	w.Header()[quietHeader] = quietValue
+	return asked
 }
 
 // parseHeartbeats reads the form.
@@ -67,14 +94,22 @@ func (a *api) parseHeartbeats(w http.ResponseWriter, r *http.Request) (all []reg
 	return all, p.ttl, nil
 }
 
-func appendRenewed(b []byte, renewed int, others []registry.Key) []byte {
+func appendRenewed(b []byte, renewed int, others, asked []registry.Key) []byte {
 	b = strconv.AppendInt(append(b, `{"renewed":`...), int64(renewed), 10)
-	b = append(b, `,"others":[`...)
-	for i, key := range others {
+	b = appendKeys(append(b, `,"others":`...), others)
+	if len(asked) > 0 {
+		b = appendKeys(append(b, `,"asked":`...), asked)
+	}
+	return append(b, "}\n"...)
+}
+
+func appendKeys(b []byte, keys []registry.Key) []byte {
+	b = append(b, '[')
+	for i, key := range keys {
 		if i > 0 {
 			b = append(b, ',')
 		}
 		b = appendString(b, string(key))
 	}
-	return append(b, "]}\n"...)
+	return append(b, ']')
 }

@@ -60,6 +60,9 @@ func (a *api) keys(w http.ResponseWriter, r *http.Request) {
 		}
 		e, err := a.store.Put(key, p.put(r))
 		a.audit(r, caller, e, err)
+		if err == nil && prefersMinimal(r) && a.isQuiet(r, key) {
+			w.Header()[quietHeader] = quietValue
+		}
 		a.writeEvent(w, r, e, err, p.noValueOnSuccess)
 	case http.MethodPost:
 		e, err := a.store.CreateInOrder(key, p.put(r))
@@ -175,7 +178,7 @@ func (a *api) writeEvent(w http.ResponseWriter, r *http.Request, e *registry.Eve
 		a.writeError(w, err)
 		return
 	}
-	if isHeartbeat(e) && r.Header.Get("Prefer") == "return=minimal" { // RFC 7240
+	if isHeartbeat(e) && prefersMinimal(r) {
 		w.Header()["Content-Type"] = jsonType
 		w.Write(encodeAction(e)) //nolint:errcheck // the client is gone then
 		return
@@ -200,6 +203,9 @@ func (a *api) writeEvent(w http.ResponseWriter, r *http.Request, e *registry.Eve
 	}
 	a.write(w, code, e.Index(), encodeAction(e))
 }
+
+// prefersMinimal reports whether a request asks for a short response, as in RFC 7240. The heartbeats of joined hosts do.
+func prefersMinimal(r *http.Request) bool { return r.Header.Get("Prefer") == "return=minimal" }
 
 // encodeAction encodes an event without its nodes.
 func encodeAction(e *registry.Event) []byte {

@@ -26,6 +26,7 @@ import (
 	"rollcall/internal/security/quota"
 	"rollcall/internal/security/sitekeys"
 	"rollcall/internal/security/tlsfiles"
+	"rollcall/internal/server/admission"
 	"rollcall/internal/server/audit"
 	"rollcall/internal/server/fastpath"
 	"rollcall/internal/server/page"
@@ -65,12 +66,14 @@ type Node struct {
 	hosts        *hosts
 	view         *view
 	clientLimits *httpapi.ClientLimits
+	handshakes   *admission.Queue
+	quiet        quietEntries
 }
 
 // New opens the data directory and binds the ports. Run releases them.
 func New(ctx context.Context, cfg Config, version string, log *slog.Logger) (_ *Node, err error) {
 	cfg.fitConnections(log)
-	n := &Node{cfg: cfg, log: log, clientLimits: httpapi.NewClientLimits(cfg.Limits.ofClients())}
+	n := &Node{cfg: cfg, log: log, clientLimits: httpapi.NewClientLimits(cfg.Limits.ofClients()), handshakes: admission.NewQueue()}
 	if n.cfg.Name == "" {
 		if n.cfg.Name, err = os.Hostname(); err != nil {
 			return nil, fmt.Errorf("node name: %w", err)
@@ -128,6 +131,7 @@ func (n *Node) storeOptions() registry.Options {
 	o.ExpectsPeers = len(n.cfg.Gossip.Join) > 0
 	o.ClockSkew = n.cfg.Gossip.ClockSkew
 	o.Essential = essentialDirs
+	o.IsOverloaded = n.handshakes.IsOverloaded
 	if n.data != nil { // its tag may have changed since the node got its name
 		o.AfterIndex = n.data.indexes.Bound()
 	}
@@ -190,7 +194,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 	collectors = append(collectors, n.accessCollectors()...)
 	collectors = append(collectors, metrics.NewSilentBalancers(n.silentBalancers))
 	if n.tls != nil {
-		collectors = append(collectors, metrics.NewTLSCollector(n.tls.Stats))
+		collectors = append(collectors, metrics.NewTLSCollector(n.tls.Stats), n.handshakes.Collector())
 	}
 	instrument := requests.Wrap
 	if n.cfg.EtcdMetrics {
@@ -223,6 +227,7 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 			{Pattern: client.WhyPath + "/*", Handler: why.Handler(n.store, &n.clients, n.reportsElsewhere)},
 		},
 		Warn:         n.warnOf,
+		Quiet:        n.isQuiet,
 		Origins:      origins,
 		ClientLimits: n.clientLimits,
 		Instrument:   instrument,
@@ -316,6 +321,8 @@ func (n *Node) Run(ctx context.Context) error {
 	group.Go(func() error { n.cfg.Notify.Run(background, n.statusLine); return nil })
 	group.Go(func() error { n.hosts.run(ctx); return nil })
 	group.Go(func() error { n.noteAbsences(background); return nil })
+	group.Go(func() error { n.wakeAgents(background); return nil })
+	group.Go(func() error { n.handshakes.LogOverloads(ctx, n.log); return nil })
 	group.Go(func() error { giveMemoryBack(background); return nil })
 	context.AfterFunc(ctx, n.cfg.Notify.Stopping)
 	defer n.cfg.Notify.Stopping()
@@ -349,6 +356,9 @@ func (n *Node) listen(server *http.Server) net.Listener {
 	l := n.clientLimits.Bound(server, n.listener)
 	if n.tls == nil && !n.cfg.NoFastPath {
 		return fastpath.Listen(server, l, httpapi.IsAnsweredAtOnce)
+	}
+	if n.tls != nil {
+		l = n.handshakes.Listen(server, l)
 	}
 	return n.tls.Listen(server, l)
 }
