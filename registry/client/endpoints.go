@@ -157,13 +157,12 @@ func (l *nodeList) state(i int) nodeState {
 	return l.states[i]
 }
 
-// noteResponse records a response to a request that was sent at a time.
-func (l *nodeList) noteResponse(i int, sentAt time.Time, header http.Header) {
+func (l *nodeList) noteResponse(i int, latency time.Duration, header http.Header) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := &l.states[i]
 	s.heardAt, s.isolated = time.Now(), header[isolatedHeader] != nil
-	s.latency = s.heardAt.Sub(sentAt)
+	s.latency = latency
 	if !s.isolated {
 		s.searchedAt = time.Time{}
 	}

@@ -128,6 +128,9 @@ func (c *Client) attemptNext(ctx context.Context, tried []bool, r request) (v vi
 // nameProxy adds to a failure that a proxy was in between. Docker sets one for every container, and it may refuse private addresses.
 func (c *Client) nameProxy(failed *nodeError) {
 	transport, _ := c.http.Transport.(*http.Transport)
+	if wrapper, ok := c.http.Transport.(interface{ Unwrap() *http.Transport }); ok {
+		transport = wrapper.Unwrap()
+	}
 	node, err := url.Parse(string(failed.endpoint))
 	if transport == nil || transport.Proxy == nil || err != nil {
 		return
@@ -155,23 +158,25 @@ func (c *Client) attempt(ctx context.Context, place int, r request) (*Response, 
 	return readAnswer(ctx, c.nodes.all[place], answer, r.decode)
 }
 
-// exchange is [Client.send] to whichever node the connection leads to.
-func (c *Client) exchange(ctx context.Context, place int, r request) (*http.Response, error) {
+// exchange is [Client.send] to whichever node the connection leads to. The latency leaves out the wait for that connection, which a busy
+// node admits last.
+func (c *Client) exchange(ctx context.Context, place int, r request) (_ *http.Response, latency time.Duration, _ error) {
 	e := c.nodes.all[place]
-	traced, isConnecting := traceConnection(ctx)
+	var conn connectionTrace
+	traced := conn.begin(ctx)
 	if r.redials {
 		var stop func() bool
-		traced, stop = limitDial(traced, isConnecting)
+		traced, stop = limitDial(traced, conn.isConnecting)
 		defer stop()
 	}
 	req, err := r.build(traced, e)
 	if err != nil {
-		return nil, &nodeError{endpoint: e, err: err}
+		return nil, 0, &nodeError{endpoint: e, err: err}
 	}
 	if c.token != nil {
 		token, err := c.token()
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -182,19 +187,28 @@ func (c *Client) exchange(ctx context.Context, place int, r request) (*http.Resp
 	sentAt := time.Now()
 	answer, err := c.http.Do(req)
 	if err != nil {
-		return nil, &nodeError{endpoint: e, err: reason(traced, err), sent: !isConnecting() && !neverSent(err)}
+		return nil, 0, &nodeError{endpoint: e, err: reason(traced, err), sent: !conn.isConnecting() && !neverSent(err)}
 	}
 	c.clock.note(sentAt, answer)
-	return answer, nil
+	return answer, time.Since(*cmp.Or(conn.gotAt.Load(), &sentAt)), nil
 }
 
-// traceConnection returns the context for a request, and a function that reports whether it still waits for its first connection. That is
-// never true with a transport that does not support tracing.
-func traceConnection(ctx context.Context) (_ context.Context, isConnecting func() bool) {
-	var wanted, got atomic.Bool
-	trace := &httptrace.ClientTrace{GetConn: func(string) { wanted.Store(true) }, GotConn: func(httptrace.GotConnInfo) { got.Store(true) }}
-	return httptrace.WithClientTrace(ctx, trace), func() bool { return wanted.Load() && !got.Load() }
+// A connectionTrace follows how a request gets its connection. It stays zero with a transport that does not support tracing.
+type connectionTrace struct {
+	isWanted atomic.Bool
+	gotAt    atomic.Pointer[time.Time]
 }
+
+// begin returns the context for the request.
+func (t *connectionTrace) begin(ctx context.Context) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { t.isWanted.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { t.gotAt.Store(new(time.Now())) },
+	})
+}
+
+// isConnecting reports whether the request still waits for its first connection.
+func (t *connectionTrace) isConnecting() bool { return t.isWanted.Load() && t.gotAt.Load() == nil }
 
 // reason is why a request failed, without net/http's wrapping: that holds the key, and the node is named already.
 func reason(ctx context.Context, err error) error {

@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -44,6 +45,9 @@ type RegisterOptions struct {
 	OnReplaced func(value string)
 	// OnRecreated, if not nil, is called when a heartbeat has found the entry missing and has written it again. It must be quick.
 	OnRecreated func()
+	// OnQuiet, if not nil, is called after each heartbeat with whether the node calls the entry quiet: nobody has a question for its agent.
+	// A node says that only to the agents of joined hosts, and closes the connection when it ends; see [Client.EndQuiet]. It must be quick.
+	OnQuiet func(bool)
 	// Logger receives changes of state: registered, failing, recovered, removed. nil means the client's.
 	Logger *slog.Logger
 }
@@ -74,6 +78,8 @@ type Registration struct {
 
 	due     chan struct{} // has a value if the entry has to be written at once
 	renewed chan struct{} // has a value after another registration has renewed this one
+	woken   chan struct{} // has a value after [Client.EndQuiet]
+	isQuiet atomic.Bool
 
 	// What follows belongs to KeepAlive and Remove.
 
@@ -105,7 +111,7 @@ func (c *Client) NewRegistration(key, value string, opts RegisterOptions) (*Regi
 	}
 	return &Registration{
 		client: c, key: path.Clean("/" + key), value: value, opts: opts, log: opts.Logger.With("key", key),
-		due: make(chan struct{}, 1), renewed: make(chan struct{}, 1),
+		due: make(chan struct{}, 1), renewed: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 	}, nil
 }
 
@@ -169,11 +175,17 @@ func (g *Registration) KeepAlive(ctx context.Context) error {
 func (g *Registration) awaitNext(ctx context.Context) {
 	next := time.NewTimer(g.wait())
 	defer next.Stop()
+	latest := time.Now()
 	for {
 		select {
 		case <-g.renewed:
 			g.note(ctx, nil)
+			latest = time.Now()
 			next.Reset(g.wait())
+		case <-g.woken:
+			if g.isQuiet.Load() && g.failures == 0 {
+				next.Reset(g.wakeDelay(latest))
+			}
 		case <-next.C:
 			return
 		case <-g.due:
@@ -222,6 +234,7 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 
 // noteAnswer passes on what the answer to a write says beside success.
 func (g *Registration) noteAnswer(ctx context.Context, resp *Response) {
+	g.noteQuiet(resp.isQuiet)
 	if resp.Warning != "" {
 		g.log.LogAttrs(ctx, slog.LevelWarn, "warning from the registry", slog.String("warning", resp.Warning))
 	}

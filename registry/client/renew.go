@@ -16,16 +16,25 @@ import (
 // left alone if not. Renew returns the keys of those that it did not renew; write them with [Client.Set]. These are all of them where a
 // server knows no such requests: etcd, and old registry nodes. Keys begin with a slash and have no slash at the end.
 func (c *Client) Renew(ctx context.Context, values map[string]string, ttl time.Duration) (others []string, err error) {
-	return c.renew(ctx, values, ttl, 0)
+	answer, err := c.renew(ctx, values, RegisterOptions{TTL: ttl}, 0)
+	return answer.Others, err
 }
 
-func (c *Client) renew(ctx context.Context, values map[string]string, ttl, timeout time.Duration) (others []string, err error) {
+// A renewal is the answer to many heartbeats.
+type renewal struct {
+	Others  []string
+	Asked   []string // the exceptions to isQuiet
+	isQuiet bool
+}
+
+func (c *Client) renew(ctx context.Context, values map[string]string, opts RegisterOptions, timeout time.Duration) (renewal, error) {
 	if len(values) == 0 {
-		return nil, nil
+		return renewal{}, nil
 	}
 	r := request{method: http.MethodPut, path: "/v1/heartbeats", form: url.Values{}, repeatable: true, timeout: timeout, decode: decodeOwn}
-	if err := setTTL(r.form, ttl); err != nil {
-		return nil, err
+	r.minimal = opts.ShortResponses
+	if err := setTTL(r.form, opts.TTL); err != nil {
+		return renewal{}, err
 	}
 	for key, value := range values {
 		r.form.Set(key, value)
@@ -33,18 +42,19 @@ func (c *Client) renew(ctx context.Context, values map[string]string, ttl, timeo
 	resp, err := c.do(ctx, r)
 	switch {
 	case isRefusal(err):
-		return slices.Sorted(maps.Keys(values)), nil
+		return renewal{Others: slices.Sorted(maps.Keys(values))}, nil
 	case err != nil:
-		return nil, err
+		return renewal{}, err
 	}
-	var answer struct{ Others []string }
-	return answer.Others, json.Unmarshal(resp.Raw, &answer)
+	answer := renewal{isQuiet: resp.isQuiet}
+	err = json.Unmarshal(resp.Raw, &answer)
+	return answer, err
 }
 
 // decodeOwn is for routes that etcd and older nodes lack. It takes an error that is no answer of the keys API for one of such a server.
 func decodeOwn(header http.Header, status int, body []byte) (*Response, error) {
 	if status == http.StatusOK && json.Valid(body) {
-		return &Response{Raw: body, Outdated: headerOutdated(header)}, nil
+		return &Response{Raw: body, Outdated: headerOutdated(header), isQuiet: header[quietHeader] != nil}, nil
 	}
 	err := decodeError(status, body)
 	if errors.Is(err, errNoAnswer) && status < http.StatusInternalServerError {
@@ -107,20 +117,21 @@ func (g *Registration) renewAll(ctx context.Context) (renewed bool, err error) {
 	for key, one := range together {
 		values[key], _ = one.current()
 	}
-	others, err := g.client.renew(ctx, values, g.opts.TTL, g.timeout())
+	answer, err := g.client.renew(ctx, values, g.opts, g.timeout())
 	if err != nil {
 		return true, err
 	}
-	if len(others) == len(values) {
+	if len(answer.Others) == len(values) {
 		g.client.registrations.part()
 	}
-	for _, key := range others {
+	for _, key := range answer.Others {
 		if one := together[key]; one != nil && one != g {
 			one.write()
 		}
 		delete(together, key)
 	}
-	for _, one := range together {
+	for key, one := range together {
+		one.noteQuiet(answer.isQuiet && !slices.Contains(answer.Asked, key))
 		signal(one.renewed)
 	}
 	return together[g.key] == g, nil

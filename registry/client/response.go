@@ -50,6 +50,8 @@ type Response struct {
 	Omitted []string `json:"-"`
 	// Raw is the answer as it came, JSON.
 	Raw []byte `json:"-"`
+
+	isQuiet bool // see [RegisterOptions.OnQuiet]
 }
 
 // Node is a key: a file with a value, or a directory.
@@ -106,6 +108,7 @@ func decode(header http.Header, status int, body []byte) (*Response, error) {
 	if r.Action == "" {
 		return nil, fmt.Errorf("%w: no action", errNoAnswer)
 	}
+	r.isQuiet = header[quietHeader] != nil
 	r.Index, r.Omitted = headerIndex(header), headerKeys(header, "X-Rollcall-Omitted")
 	return r, nil
 }

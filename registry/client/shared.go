@@ -57,8 +57,7 @@ func (c *Client) sendOnce(ctx context.Context, place int, r request) (*http.Resp
 	state := c.nodes.state(place)
 	r.node = state.node
 	r.redials = state.isShared
-	sentAt := time.Now()
-	answer, err := c.exchange(ctx, place, r)
+	answer, latency, err := c.exchange(ctx, place, r)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +65,7 @@ func (c *Client) sendOnce(ctx context.Context, place int, r request) (*http.Resp
 	isMisdirected := node != "" && answer.StatusCode == http.StatusMisdirectedRequest
 	switch {
 	case node == "" || !isMisdirected && c.nodes.adopt(place, node, answer.StatusCode):
-		c.nodes.noteResponse(place, sentAt, answer.Header)
+		c.nodes.noteResponse(place, latency, answer.Header)
 	case isMisdirected || r.method == http.MethodGet: // A concurrent request may have chosen another node.
 		closeBody(answer)
 		return nil, &nodeError{endpoint: c.nodes.all[place], err: errRedial}
@@ -131,13 +130,12 @@ func (l *nodeList) choices() int {
 func (c *Client) probeShared(ctx context.Context, place int) (other candidate, isReady bool) {
 	own := c.nodes.state(place).node
 	c.http.CloseIdleConnections()
-	sentAt := time.Now()
-	answer, err := c.exchange(ctx, place, request{method: http.MethodGet, path: "/health", isLast: true})
+	answer, latency, err := c.exchange(ctx, place, request{method: http.MethodGet, path: "/health", isLast: true})
 	if err != nil {
 		return candidate{}, false
 	}
 	closeBody(answer)
-	other = candidate{place: place, node: answer.Header.Get(nodeHeader), latency: time.Since(sentAt)}
+	other = candidate{place: place, node: answer.Header.Get(nodeHeader), latency: latency}
 	other.isolated = answer.Header[isolatedHeader] != nil
 	return other, other.node != own && answer.StatusCode == http.StatusOK
 }
