@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/register/transport"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync/lbtest"
 )

@@ -1,13 +1,9 @@
 package agent
 
 import (
-	"context"
-	"crypto/tls"
 	"fmt"
-	"net"
-	"net/http"
 
-	"rollcall/internal/base/ownaddr"
+	"rollcall/internal/register/transport"
 	"rollcall/internal/security/enroll"
 	"rollcall/registry/client"
 )
@@ -40,10 +36,10 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 	if err != nil {
 		return connection{}, err
 	}
-	transport := s.newTransport(conf, h.LocalAddr)
+	requests := transport.New(transport.Options{TLS: conf, From: h.LocalAddr, Nodes: len(s.Endpoints), IdleTimeout: 2 * s.TTL})
 	options := client.Options{Logger: h.Log, Transport: h.Transport, Token: client.TokenFile(s.TokenFile)}
 	if h.Transport == nil {
-		options.Transport = transport
+		options.Transport = requests
 	}
 	if s.TokenFile == "" && h.Token != nil {
 		options.Token = h.Token.Get
@@ -52,32 +48,11 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 	if err != nil {
 		return connection{}, err
 	}
+	requests.OnClose = c.EndQuiet
 	if _, joined := enroll.Joined(s.TLS.Cert); !joined {
 		return connection{client: c}, nil
 	}
-	return connection{client: c, link: enroll.NewLink(c, transport, s.TLS.Cert)}, nil
-}
-
-// newTransport keeps the connection between two heartbeats. A new one each time would cost the node several times the CPU.
-// Requests come from the address of {ip}, as a rule with own_address demands.
-func (s *Settings) newTransport(conf *tls.Config, from net.Addr) *http.Transport {
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		return dialRegistry(ctx, from, network, address)
-	}
-	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: dial,
-		TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: 2 * s.TTL,
-	}
-}
-
-// dialRegistry makes a connection that discards what it has not delivered when it is closed. Otherwise an abandoned heartbeat could arrive
-// after the host has deregistered, and register it again.
-func dialRegistry(ctx context.Context, from net.Addr, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout, LocalAddr: from, Control: ownaddr.PreferStable}).DialContext(ctx, network, address)
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // If the connection is broken, its first use says so.
-	}
-	return conn, err
+	return connection{client: c, link: enroll.NewLink(c, requests, s.TLS.Cert)}, nil
 }
 
 // links returns those of the running services. A service that a reload has not changed keeps its previous one.

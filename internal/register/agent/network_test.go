@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rollcall/internal/register/transport"
 	"rollcall/internal/security/tlsfiles/tlstest"
 	"rollcall/lbsync/lbtest"
 )
@@ -108,7 +109,7 @@ func TestClosedConnectionIsReset(t *testing.T) {
 	}
 	defer l.Close()
 	settings := newSettings()
-	conn, err := settings.newTransport(nil, nil).DialContext(t.Context(), "tcp", l.Addr().String())
+	conn, err := transport.New(transport.Options{}).Dial(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

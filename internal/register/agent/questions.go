@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rollcall/internal/base/notify"
@@ -140,7 +141,7 @@ func (q *questions) answer() healthcheck.Message {
 // an older node refuses the answers, and a wait then does without.
 func (s *Service) answerQuestions(ctx context.Context, q *questions) {
 	key := healthcheck.Key(s.entry.key)
-	defer background(ctx, func(ctx context.Context) { s.readQuestions(ctx, key, q) })()
+	defer background(ctx, func(ctx context.Context) { s.readUnlessQuiet(ctx, key, q) })()
 	for {
 		select {
 		case <-q.changed:
@@ -155,6 +156,39 @@ func (s *Service) answerQuestions(ctx context.Context, q *questions) {
 			sleep.For(ctx, retryPause)
 			notify.Wake(q.changed)
 		}
+	}
+}
+
+// quiet is whether the node of the latest heartbeat has no question, and will make the agent send the next heartbeat when it has one.
+// Older nodes never say that, and none does to a host that has not joined.
+type quiet struct {
+	is      atomic.Bool
+	changed chan struct{} // one slot
+}
+
+func (q *quiet) set(is bool) {
+	if q.is.Swap(is) != is {
+		notify.Wake(q.changed)
+	}
+}
+
+// await reports whether the entry has reached a state before ctx has ended.
+func (q *quiet) await(ctx context.Context, is bool) bool {
+	for q.is.Load() != is && ctx.Err() == nil {
+		select {
+		case <-q.changed:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil
+}
+
+// readUnlessQuiet reads the questions only while it has to, because a watch takes a connection of its own.
+func (s *Service) readUnlessQuiet(ctx context.Context, key string, q *questions) {
+	for s.quiet.await(ctx, false) {
+		stop := background(ctx, func(ctx context.Context) { s.readQuestions(ctx, key, q) })
+		s.quiet.await(ctx, true)
+		stop()
 	}
 }
 

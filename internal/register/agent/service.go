@@ -19,14 +19,15 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pool"
 	"rollcall/internal/ops/routes"
+	"rollcall/internal/register/transport"
 	"rollcall/registry/client"
 )
 
 const (
 	// retryPause is the time between two attempts at what has to work in the end, such as to find the host's address.
 	retryPause = time.Second
-	// dialTimeout leaves time to ask another node before the next heartbeat.
-	dialTimeout = 2 * time.Second
+	// dialTimeout is how long it takes to find that a node is dead.
+	dialTimeout = transport.DialTimeout
 )
 
 // Settings are those of one service.
@@ -96,6 +97,7 @@ type Service struct {
 	// status is what the entry says at first. An empty state is none: the check decides whether the service is registered.
 	status
 	registered  chan struct{}
+	quiet       quiet
 	isWarming   bool   // see [Service.sayReady]
 	rival       string // the address of the machine with the same key that the log has named last
 	denial      denial
@@ -115,7 +117,9 @@ func newService(s Settings, h *Host) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Service{Settings: s, connection: c, host: h, entry: entry{key: s.Key}, registered: make(chan struct{})}, nil
+	service := &Service{Settings: s, connection: c, host: h, entry: entry{key: s.Key}, registered: make(chan struct{})}
+	service.quiet.changed = make(chan struct{}, 1)
+	return service, nil
 }
 
 // Registered is closed when the registry has accepted the entry for the first time.
@@ -187,6 +191,7 @@ func (s *Service) runEntry(ctx, patience context.Context) (again bool) {
 	if !s.ResumesSince.IsZero() && !s.resume(ctx) {
 		return false
 	}
+	s.quiet.set(false)
 	states, first := make(chan status), s.status
 	defer background(ctx, func(ctx context.Context) { s.follow(ctx, first, states) })()
 	if s.isWarming {
@@ -264,6 +269,7 @@ func (s *Service) newRegistration(replaced chan<- string, routes *claimer) (*cli
 		ShortResponses: s.link != nil,
 		OnHeartbeat:    func(err error) { s.noteFault(faults.Register, err); routes.noteHeartbeat(err) },
 		OnRecreated:    func() { routes.recreated.Store(true) },
+		OnQuiet:        s.quiet.set,
 		OnRegistered: func() {
 			if !s.isRegistered() {
 				close(s.registered)

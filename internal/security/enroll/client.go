@@ -135,9 +135,16 @@ func (r checkInRequest) send(ctx context.Context, files client.TLSFiles, endpoin
 	return post(ctx, conf, endpoints, CheckInPath, r)
 }
 
-// post returns the first answer. Nodes may differ in what they know, so a refusal is the result only if no node accepts.
+// post asks the nodes in turn, each on a new connection.
 func post(ctx context.Context, conf *tls.Config, endpoints []string, path string, request any) (*Answer, error) {
 	body, _ := json.Marshal(request) // Strings and truth values always have a JSON form.
+	return firstAnswer(ctx, endpoints, func(endpoint string, connect time.Duration) (*Answer, error) {
+		return postOne(ctx, newHTTPClient(conf, connect), endpoint, path, body)
+	})
+}
+
+// firstAnswer asks the nodes in turn. They may differ in what they know, so a refusal is the result only if no node accepts.
+func firstAnswer(ctx context.Context, endpoints []string, ask func(endpoint string, connect time.Duration) (*Answer, error)) (*Answer, error) {
 	var refusal error
 	var failures []error
 	for i, queue := 0, slices.Clone(endpoints); i < len(queue); i++ {
@@ -145,7 +152,7 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 		if len(endpoints) > 1 && i < len(endpoints) {
 			limit = connectTimeout
 		}
-		answer, err := postOne(ctx, newHTTPClient(conf, limit), endpoint, path, body)
+		answer, err := ask(endpoint, limit)
 		refused, isRefusal := errors.AsType[*RefusedError](err)
 		netErr, isNet := errors.AsType[net.Error](err)
 		switch {

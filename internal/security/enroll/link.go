@@ -21,9 +21,16 @@ type Link struct {
 	http   *http.Client
 }
 
+// A Transport carries the requests of a host. Unwrap returns the one that dials for it.
+type Transport interface {
+	http.RoundTripper
+	Unwrap() *http.Transport
+}
+
 // NewLink returns the link of a client with a transport. cert is the path of its certificate. It wraps the transport's DialContext, so
 // call it before the first request.
-func NewLink(c *client.Client, transport *http.Transport, cert string) *Link {
+func NewLink(c *client.Client, requests Transport, cert string) *Link {
+	transport := requests.Unwrap()
 	dial := transport.DialContext
 	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		current, unreadable := ReadCert(cert)
@@ -33,7 +40,7 @@ func NewLink(c *client.Client, transport *http.Transport, cert string) *Link {
 		}
 		return &certifiedConn{Conn: conn, serial: current.SerialNumber}, nil
 	}
-	return &Link{client: c, http: &http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: keepRedirect}}
+	return &Link{client: c, http: &http.Client{Transport: requests, Timeout: requestTimeout, CheckRedirect: keepRedirect}}
 }
 
 // A certifiedConn knows which certificate was on the disk before its handshake.

@@ -105,8 +105,12 @@ func newLinkedHost(t *testing.T, nodes ...*servingNode) *linkedHost {
 	return h
 }
 
+type plainTransport struct{ *http.Transport }
+
+func (t plainTransport) Unwrap() *http.Transport { return t.Transport }
+
 func (h *linkedHost) connect(urls []string) {
-	transport := &http.Transport{DialContext: new(net.Dialer).DialContext, TLSClientConfig: must(h.files.Config())}
+	transport := plainTransport{&http.Transport{DialContext: new(net.Dialer).DialContext, TLSClientConfig: must(h.files.Config())}}
 	h.link = NewLink(must(client.New(urls, client.Options{Transport: transport})), transport, h.files.Cert)
 	h.renewer.Share(map[client.TLSFiles]*Link{h.files: h.link})
 }

@@ -189,9 +189,10 @@ func (r *Renewer) checkIn(ctx context.Context, files client.TLSFiles, used []str
 	return intervalOf(cert), nil
 }
 
-// send checks in on the connection of the heartbeats. It asks the nodes in order on new connections if that fails, and in two cases:
-//   - The certificate is due. A kept connection is served once more after its certificate has expired, and that must not renew it.
-//   - The first node is in another network. That is how the cluster learns the host's address there.
+// send checks in by way of the link, first at the node of the heartbeats. There are two exceptions:
+//   - A certificate that is due needs a new connection. A kept one is served once more after its certificate has expired, and that must
+//     not renew it.
+//   - A first node in another network stays the first. That is how the cluster learns the host's address there.
 func (r *Renewer) send(ctx context.Context, files client.TLSFiles, cert *x509.Certificate, order []string) (*Answer, error) {
 	req := r.request()
 	r.mu.Lock()
@@ -201,18 +202,11 @@ func (r *Renewer) send(ctx context.Context, files client.TLSFiles, cert *x509.Ce
 		return req.send(ctx, files, order)
 	}
 	node := link.client.Preferred()
-	if !seeSameAddress(ctx, node, order[0]) {
-		return req.send(ctx, files, order)
+	if seeSameAddress(ctx, node, order[0]) {
+		others := slices.DeleteFunc(order, func(endpoint string) bool { return endpoint == node })
+		order = slices.Concat([]string{node}, others, []string{node}) // The first attempt may only close an outdated connection.
 	}
-	answer, err := link.send(ctx, node, cert, req)
-	refusal, isRefusal := errors.AsType[*RefusedError](err)
-	if err == nil || isRefusal && refusal.Code == CodeRevoked { // A node that would accept is behind.
-		return answer, err
-	}
-	if order[0] == node { // It may hang.
-		order = slices.Concat(order[1:], order[:1])
-	}
-	return req.send(ctx, files, order)
+	return firstAnswer(ctx, order, func(endpoint string, _ time.Duration) (*Answer, error) { return link.send(ctx, endpoint, cert, req) })
 }
 
 // checkOutTimeout is how long a node that hangs can delay a shutdown.

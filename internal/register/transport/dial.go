@@ -1,0 +1,144 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	// burst is how many responses a request sees go by before it opens a further connection. Then the agent's own requests are the queue.
+	burst = 4
+	// A shared endpoint gets sharedDials connections in a row without a response, because the next may lead to a node that works. From then
+	// on it gets one in each sharedInterval.
+	sharedDials    = 4
+	sharedInterval = 2 * time.Second
+)
+
+var errNotNeeded = errors.New("the request needs no new connection any more")
+
+// An endpoint is what the transport knows about the connections to one URL.
+type endpoint struct {
+	requests   int            // in progress
+	responses  int            // so far
+	conns      int            // open or being dialed
+	unanswered map[*conn]bool // the ones of these that have received nothing
+	isShared   bool
+	dials      int       // since the latest response or failed dial
+	dialedAt   time.Time // most recently
+}
+
+// A request is in progress. Its context has it under requestKey.
+type request struct {
+	endpoint        *endpoint
+	responsesBefore int // of the endpoint
+	needsConn       bool
+}
+
+type requestKey struct{}
+
+// admits reports whether a request may open a connection now.
+func (e *endpoint) admits(r *request) bool {
+	if e.isShared {
+		return e.dials < sharedDials || time.Since(e.dialedAt) >= sharedInterval
+	}
+	return e.conns == 0 || len(e.unanswered) == 0 && e.responses-r.responsesBefore >= burst
+}
+
+func (e *endpoint) noteResponse(isShared bool) {
+	e.responses++
+	e.dials = 0
+	e.isShared = e.isShared || isShared
+}
+
+func (e *endpoint) abortHandshakes() {
+	for c := range e.unanswered {
+		if c.Conn != nil {
+			_ = c.Conn.Close() // Its handshake fails, and net/http calls Close.
+		}
+	}
+}
+
+// dialIfNeeded is called by net/http for each request that finds no idle connection. The request takes the first one that becomes free,
+// and a dial outlasts its request.
+func (t *Transport) dialIfNeeded(ctx context.Context, network, address string) (net.Conn, error) {
+	r := ctx.Value(requestKey{}).(*request)
+	c := &conn{transport: t, endpoint: r.endpoint}
+	if err := t.awaitNeed(r, c); err != nil {
+		return nil, err
+	}
+	dialed, err := t.Dial(ctx, network, address)
+	if err != nil {
+		t.update(func() {
+			r.endpoint.dials = 0 // It has cost no node anything.
+			c.forgetLocked()
+		})
+		return nil, err
+	}
+	t.update(func() { c.Conn = dialed })
+	return c, nil
+}
+
+// awaitNeed returns when the endpoint admits a connection for a request, and counts it.
+func (t *Transport) awaitNeed(r *request, c *conn) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := r.endpoint
+	for r.needsConn && !e.admits(r) {
+		changed := t.changed
+		t.mu.Unlock()
+		select {
+		case <-changed:
+		case <-time.After(sharedInterval):
+		}
+		t.mu.Lock()
+	}
+	if !r.needsConn {
+		return errNotNeeded
+	}
+	e.conns++
+	e.unanswered[c] = true
+	e.dials++
+	e.dialedAt = time.Now()
+	return nil
+}
+
+// A conn tells its endpoint when it has received something, and when it ends.
+type conn struct {
+	net.Conn  // nil during the dial
+	transport *Transport
+	endpoint  *endpoint
+	answered  sync.Once
+	closed    sync.Once
+}
+
+// Read implements [net.Conn].
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.answered.Do(func() { c.transport.update(func() { delete(c.endpoint.unanswered, c) }) })
+	}
+	return n, err
+}
+
+// Close implements [net.Conn].
+func (c *conn) Close() error {
+	c.closed.Do(func() {
+		var wasUsed bool
+		c.transport.update(func() {
+			wasUsed = !c.endpoint.unanswered[c]
+			c.forgetLocked()
+		})
+		if wasUsed {
+			c.transport.OnClose()
+		}
+	})
+	return c.Conn.Close()
+}
+
+func (c *conn) forgetLocked() {
+	c.endpoint.conns--
+	delete(c.endpoint.unanswered, c)
+}
