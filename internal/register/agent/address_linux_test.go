@@ -87,7 +87,7 @@ func TestRequestsComeFromTheStableAddress(t *testing.T) {
 	t.Parallel()
 	isolate(t, addTemporary)
 	awaitTemporary(t)
-	c, err := new(Settings).newTransport(nil, nil).DialContext(t.Context(), "udp", "[2001:db8:1::1]:4001")
+	c, err := transport.Network(nil)(t.Context(), "udp", "[2001:db8:1::1]:4001")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,8 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 	if err != nil {
 		return connection{}, err
 	}
-	requests := transport.New(transport.Options{TLS: conf, From: h.LocalAddr, Nodes: len(s.Endpoints), IdleTimeout: 2 * s.TTL})
+	dial := transport.Network(h.LocalAddr) // Requests come from the address of {ip}, as a rule with own_address demands.
+	requests := transport.New(transport.Options{TLS: conf, Dial: dial, Nodes: len(s.Endpoints), IdleTimeout: 2 * s.TTL})
 	options := client.Options{Logger: h.Log, Transport: h.Transport, Token: client.TokenFile(s.TokenFile)}
 	if h.Transport == nil {
 		options.Transport = requests

@@ -108,8 +108,7 @@ func TestClosedConnectionIsReset(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	settings := newSettings()
-	conn, err := transport.New(transport.Options{}).Dial(t.Context(), "tcp", l.Addr().String())
+	conn, err := transport.Network(nil)(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func (t *Transport) dialIfNeeded(ctx context.Context, network, address string) (
 	if err := t.awaitNeed(r, c); err != nil {
 		return nil, err
 	}
-	dialed, err := t.Dial(ctx, network, address)
+	dialed, err := t.dial(ctx, network, address)
 	if err != nil {
 		t.update(func() {
 			r.endpoint.dials = 0 // It has cost no node anything.

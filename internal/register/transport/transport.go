@@ -32,8 +32,8 @@ const sharedHeader = "X-Rollcall-Node"
 type Options struct {
 	// TLS may be nil.
 	TLS *tls.Config
-	// From is the address that requests come from. nil leaves that to the kernel.
-	From net.Addr
+	// Dial opens connections; see [Network].
+	Dial Dial
 	// Nodes is the number of endpoints.
 	Nodes int
 	// IdleTimeout must be longer than the time between two heartbeats.
@@ -45,7 +45,7 @@ type Transport struct {
 	// OnClose is called when a node's connection has ended after some use. It must be quick. Set it before the first request.
 	OnClose func()
 
-	from    net.Addr
+	dial    Dial
 	sparing *http.Transport // dials by the rules of [endpoint.admits]
 	free    *http.Transport // for watches, which keep a connection busy, and for plain HTTP
 
@@ -56,9 +56,9 @@ type Transport struct {
 
 // New returns a transport without connections.
 func New(o Options) *Transport {
-	t := &Transport{OnClose: func() {}, from: o.From, endpoints: map[string]*endpoint{}, changed: make(chan struct{})}
+	t := &Transport{OnClose: func() {}, dial: o.Dial, endpoints: map[string]*endpoint{}, changed: make(chan struct{})}
 	t.free = &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: t.Dial,
+		Proxy: http.ProxyFromEnvironment, DialContext: o.Dial,
 		TLSClientConfig: o.TLS, TLSHandshakeTimeout: DialTimeout, IdleConnTimeout: o.IdleTimeout,
 	}
 	t.sparing = &http.Transport{
@@ -128,13 +128,18 @@ func (t *Transport) endLocked(r *request, resp *http.Response) {
 	}
 }
 
-// Dial makes a connection that discards what it has not delivered when it is closed. Otherwise an abandoned heartbeat could arrive after
-// the host has deregistered, and register it again.
-func (t *Transport) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: DialTimeout, LocalAddr: t.from, Control: ownaddr.PreferStable}
-	c, err := dialer.DialContext(ctx, network, address)
-	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // If the connection is broken, its first use says so.
+// A Dial opens a connection.
+type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Network dials from an address, or from the kernel's choice if that is nil. Its connections discard what they have not delivered when they
+// are closed. Otherwise an abandoned heartbeat could arrive after the host has deregistered, and register it again.
+func Network(from net.Addr) Dial {
+	dialer := net.Dialer{Timeout: DialTimeout, LocalAddr: from, Control: ownaddr.PreferStable}
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dialer.DialContext(ctx, network, address)
+		if tcp, ok := c.(*net.TCPConn); ok {
+			_ = tcp.SetLinger(0) // If the connection is broken, its first use says so.
+		}
+		return c, err
 	}
-	return c, err
 }
