@@ -232,7 +232,7 @@ func (c *Control) identify(r *http.Request) (*caller, error) {
 		if cert == nil {
 			return nil, errors.Join(errNoCredentials, err)
 		}
-		return c.identifyCertificate(cert, rules)
+		return c.identifyCertificate(r, cert, rules)
 	}
 	token, err := tokenOf(header)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"strings"
 
@@ -17,8 +18,8 @@ const serviceVariable = "{service}"
 
 // Enrollment knows the credentials that the cluster itself has issued.
 type Enrollment interface {
-	// Machine returns the identity in a certificate, if the cluster's CA has signed it.
-	Machine(cert *x509.Certificate) (pki.Identity, bool)
+	// Caller returns the identity in the certificate of a request, if the cluster's CA has signed it.
+	Caller(r *http.Request, cert *x509.Certificate) (pki.Identity, bool)
 	// CheckRevoked returns an error if a machine is revoked.
 	CheckRevoked(id pki.Identity) error
 	// HasSource reports whether a host has joined or checked in from an address.
@@ -49,10 +50,10 @@ func enrolledIdentity(id pki.Identity) *identity {
 }
 
 // identifyCertificate returns the caller of a verified certificate.
-func (c *Control) identifyCertificate(cert *x509.Certificate, rules *ruleset) (*caller, error) {
+func (c *Control) identifyCertificate(r *http.Request, cert *x509.Certificate, rules *ruleset) (*caller, error) {
 	who, err := c.remember(string(cert.Raw), rules, func() (*credential, error) {
 		if c.enrollment != nil {
-			if id, ok := c.enrollment.Machine(cert); ok {
+			if id, ok := c.enrollment.Caller(r, cert); ok {
 				machine := enrolledIdentity(id)
 				machine.enrollment = c.enrollment
 				return &credential{identity: machine, until: cert.NotAfter}, nil

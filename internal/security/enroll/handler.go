@@ -83,7 +83,7 @@ func (s *Service) serveCheckIn(r *http.Request, from netip.Addr) (*Answer, error
 	}
 	var req checkInRequest
 	_ = json.NewDecoder(r.Body).Decode(&req) // The body is optional.
-	id, isJoined := s.caller(r, cert)
+	id, isJoined := s.Caller(r, cert)
 	if !isJoined {
 		return nil, refuse(CodeCertificate, "the certificate is not from the cluster's CA")
 	}
@@ -118,8 +118,8 @@ func (s *Service) checkInClone(cert *x509.Certificate, req checkInRequest, from 
 	return answer, err
 }
 
-// caller is [Service.Machine] for the certificate of a request. It does not check a signature that was verified with the connection.
-func (s *Service) caller(r *http.Request, cert *x509.Certificate) (pki.Identity, bool) {
+// Caller is [Service.Machine] for the certificate of a request. It does not check a signature that was verified with the connection.
+func (s *Service) Caller(r *http.Request, cert *x509.Certificate) (pki.Identity, bool) {
 	if tlsfiles.IsSignedBy(r, s.opts.CA.Cert) {
 		return pki.IdentityOf(cert)
 	}

@@ -48,7 +48,7 @@ func (s *Service) WithDeclaredSource(r *http.Request) *http.Request {
 	if cert == nil || len(cert.IPAddresses) == 0 || err != nil {
 		return r
 	}
-	id, isJoined := s.caller(r, cert)
+	id, isJoined := s.Caller(r, cert)
 	if !isJoined {
 		return r
 	}
@@ -111,7 +111,7 @@ func (s *Service) isFromNode(r *http.Request) bool {
 	if cert == nil {
 		return false
 	}
-	id, isJoined := s.caller(r, cert)
+	id, isJoined := s.Caller(r, cert)
 	return isJoined && id.Role == pki.Node && s.CheckRevoked(id) == nil
 }
 
