@@ -2,6 +2,7 @@ package fastpath
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log"
 	"net"
@@ -28,21 +29,49 @@ func newConn(l *listener, c net.Conn) *conn {
 		ctx = l.server.BaseContext(l)
 	}
 	ctx = context.WithValue(ctx, http.ServerContextKey, l.server)
-	if l.server.ConnContext != nil {
-		ctx = l.server.ConnContext(ctx, c)
-	}
+	ctx = l.server.ConnContext(ctx, c)
 	template := (&http.Request{RemoteAddr: c.RemoteAddr().String()}).WithContext(context.WithValue(ctx, http.LocalAddrContextKey, c.LocalAddr()))
 	return &conn{Conn: c, listener: l, template: template}
 }
 
-// serve answers requests. It returns what it has read and not answered, and nil when the connection is to be closed.
-func (c *conn) serve() (unread []byte) {
+// serve returns the connection for net/http to go on with, or nil when it is to be closed.
+func (c *conn) serve() net.Conn {
 	defer func() {
 		if err := recover(); err != nil {
-			unread = nil
 			c.logPanic(err)
 		}
 	}()
+	secure, isTLS := c.Conn.(*tls.Conn)
+	if isTLS && c.handshake(secure) != nil {
+		return secure // It keeps the error. net/http logs that, and answers a client that speaks plain HTTP.
+	}
+	unread := c.answerAll()
+	if unread == nil {
+		return nil
+	}
+	rest := &unreadConn{Conn: c.Conn, ctx: c.template.Context(), unread: unread}
+	if isTLS {
+		return unreadTLSConn{rest}
+	}
+	return rest
+}
+
+// handshake has as much time as the header of a request.
+func (c *conn) handshake(secure *tls.Conn) error {
+	_ = c.SetDeadline(time.Now().Add(c.listener.server.ReadHeaderTimeout)) // The handshake returns the same error.
+	if c.listener.isClosed() {
+		return net.ErrClosed
+	}
+	if err := secure.HandshakeContext(c.template.Context()); err != nil {
+		return err
+	}
+	state := secure.ConnectionState()
+	c.template.TLS = &state
+	return c.SetDeadline(time.Time{})
+}
+
+// answerAll answers requests. It returns what it has read and not answered, and nil when the connection is to be closed.
+func (c *conn) answerAll() (unread []byte) {
 	buf, got := make([]byte, bufferSize), 0
 	_ = c.SetReadDeadline(time.Now().Add(c.listener.server.ReadHeaderTimeout)) // Read returns the same error.
 	for {
@@ -50,8 +79,8 @@ func (c *conn) serve() (unread []byte) {
 			if c.listener.isClosed() {
 				return nil
 			}
-			var err error
-			if got, err = c.Read(buf); err != nil {
+			got, _ = c.Read(buf) // TLS can return the last request together with an error, which the next Read repeats.
+			if got == 0 {
 				return nil
 			}
 			c.setState(http.StateActive)
@@ -72,14 +101,22 @@ func (c *conn) serve() (unread []byte) {
 	}
 }
 
-// extend sets the deadlines anew, once a second at most.
-func (c *conn) extend(now time.Time) {
-	if now.Sub(c.timed) < time.Second {
-		return
+// write sends a response, and sets the deadlines anew. Without TLS it does that once a second at most.
+func (c *conn) write(head, body []byte, now time.Time) error {
+	isTLS := c.template.TLS != nil
+	if isTLS || now.Sub(c.timed) >= time.Second {
+		c.timed = now
+		_ = c.SetReadDeadline(now.Add(c.listener.server.IdleTimeout)) // Read and Write return the same error.
+		_ = c.SetWriteDeadline(now.Add(c.listener.server.WriteTimeout))
 	}
-	c.timed = now
-	_ = c.SetReadDeadline(now.Add(c.listener.server.IdleTimeout)) // Read and Write return the same error.
-	_ = c.SetWriteDeadline(now.Add(c.listener.server.WriteTimeout))
+	_, err := c.Write(head)
+	if err == nil && len(body) > 0 {
+		_, err = c.Write(body)
+	}
+	if isTLS {
+		_ = c.SetWriteDeadline(time.Time{}) // An idle connection writes, too: it answers a client's key update.
+	}
+	return err
 }
 
 func (c *conn) setState(state http.ConnState) {

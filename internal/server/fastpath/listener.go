@@ -1,4 +1,4 @@
-// Package fastpath answers plain HTTP requests with less work than net/http, and leaves all others to net/http.
+// Package fastpath answers plain requests with less work and memory than net/http, with or without TLS. It leaves all others to net/http.
 //
 // A request is plain if it arrives as a whole, has an ordinary path and query, a few well-known headers and a short body. net/http would
 // make exactly the same [http.Request] of it, which the tests check. The first request of a connection that is anything else goes to
@@ -9,6 +9,8 @@
 package fastpath
 
 import (
+	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
@@ -40,11 +42,28 @@ type accepted struct {
 }
 
 // Listen returns a listener for the server to serve. The plain requests that arrive there and are answered at once do not reach net/http:
-// the server's handler answers them. The server needs a limit for headers, answers and idle connections. The listener must not be one for TLS.
+// the server's handler answers them. The server needs a limit for headers, answers and idle connections. TLS must offer only HTTP/1.1.
+//
+// net/http ignores an empty line after a POST, which old browsers send. So atOnce should accept a POST only where they send none.
 func Listen(server *http.Server, l net.Listener, atOnce func(*http.Request) bool) net.Listener {
+	keepContexts(server)
 	return &listener{
 		Listener: l, server: server, atOnce: atOnce,
 		others: make(chan accepted), closed: make(chan struct{}), conns: map[net.Conn]struct{}{},
+	}
+}
+
+// keepContexts lets a connection keep its context when it goes to net/http. Handlers store in it what they know about the client.
+func keepContexts(server *http.Server) {
+	previous := server.ConnContext
+	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if used, ok := c.(interface{ context() context.Context }); ok {
+			return used.context()
+		}
+		if previous != nil {
+			return previous(ctx, c)
+		}
+		return ctx
 	}
 }
 
@@ -92,15 +111,15 @@ func (l *listener) serve(c net.Conn) {
 	}
 	l.conns[c] = struct{}{}
 	l.open.Go(func() {
-		unread := newConn(l, c).serve()
+		rest := newConn(l, c).serve()
 		l.mu.Lock()
 		delete(l.conns, c)
 		l.mu.Unlock()
-		if unread == nil {
+		if rest == nil {
 			_ = c.Close()
 			return
 		}
-		l.leave(accepted{conn: &unreadConn{c, unread}})
+		l.leave(accepted{conn: rest})
 	})
 }
 
@@ -140,8 +159,11 @@ func (l *listener) isClosed() bool {
 // unreadConn is a connection of which some bytes were read that nobody has used.
 type unreadConn struct {
 	net.Conn
+	ctx    context.Context //nolint:containedctx // It is the connection's, as in net/http.
 	unread []byte
 }
+
+func (c *unreadConn) context() context.Context { return c.ctx }
 
 // Read implements [net.Conn].
 func (c *unreadConn) Read(b []byte) (int, error) {
@@ -164,4 +186,12 @@ func (c *unreadConn) CloseWrite() error {
 		return half.CloseWrite()
 	}
 	return errors.ErrUnsupported
+}
+
+// unreadTLSConn is an unreadConn whose handshake is done.
+type unreadTLSConn struct{ *unreadConn }
+
+// ConnectionState is where net/http gets [http.Request.TLS] from.
+func (c unreadTLSConn) ConnectionState() tls.ConnectionState {
+	return c.Conn.(*tls.Conn).ConnectionState()
 }

@@ -3,6 +3,7 @@ package fastpath
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,9 @@ func serve(t *testing.T, fast bool, server *http.Server) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if server.TLSConfig != nil {
+		l = tls.NewListener(l, server.TLSConfig.Clone())
+	}
 	server.WriteTimeout, server.IdleTimeout = 10*time.Second, 10*time.Second
 	if server.ReadHeaderTimeout == 0 {
 		server.ReadHeaderTimeout = 10 * time.Second
@@ -31,7 +35,7 @@ func serve(t *testing.T, fast bool, server *http.Server) (addr string) {
 	}
 	addr = l.Addr().String()
 	if fast {
-		l = Listen(server, l, func(r *http.Request) bool { return !strings.HasPrefix(r.URL.Path, "/slow") })
+		l = Listen(server, l, isAtOnce)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
@@ -42,6 +46,13 @@ func serve(t *testing.T, fast bool, server *http.Server) (addr string) {
 		}
 	})
 	return addr
+}
+
+func isAtOnce(r *http.Request) bool {
+	if r.Method == http.MethodPost {
+		return r.URL.Path == "/check-in"
+	}
+	return !strings.HasPrefix(r.URL.Path, "/slow")
 }
 
 // echo answers with all that it sees of a request.
@@ -60,14 +71,16 @@ func echo(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "root")
 		return
 	}
-	fmt.Fprintf(w, "%s %s %q %q %d %v %v %v ", r.Method, r.RequestURI, r.Host, r.Header, r.ContentLength, r.TransferEncoding, r.Close, r.TLS)
+	fmt.Fprintf(w, "%s %s %q %q %d %v %v %v ", r.Method, r.RequestURI, r.Host, r.Header, r.ContentLength, r.TransferEncoding, r.Close, r.TLS != nil)
+	if r.TLS != nil {
+		fmt.Fprintf(w, "%s %x ", r.TLS.NegotiatedProtocol, r.TLS.PeerCertificates[0].SerialNumber)
+	}
 	fmt.Fprintf(w, "%q %v", body, err)
 }
 
 // talk sends texts, with a pause between two, ends its side of the connection, and returns all that comes back.
-func talk(t *testing.T, addr string, texts ...string) string {
+func talk(t *testing.T, c net.Conn, texts ...string) string {
 	t.Helper()
-	c := dial(t, addr)
 	defer c.Close()
 	for i, text := range texts {
 		if i > 0 {
@@ -77,7 +90,7 @@ func talk(t *testing.T, addr string, texts ...string) string {
 			t.Fatal(err)
 		}
 	}
-	if err := c.(*net.TCPConn).CloseWrite(); err != nil {
+	if err := c.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
 	return readAll(t, c)
@@ -95,7 +108,7 @@ func dial(t *testing.T, addr string) net.Conn {
 var date = regexp.MustCompile(`(?i)(date: ).* GMT`)
 
 // readAll returns all that comes until the server closes the connection, without the time of day.
-func readAll(t *testing.T, c net.Conn) string {
+func readAll(t *testing.T, c io.Reader) string {
 	t.Helper()
 	answer, err := io.ReadAll(c)
 	if err != nil {
@@ -107,9 +120,15 @@ func readAll(t *testing.T, c net.Conn) string {
 // A client gets the same answers to whatever it sends, byte for byte, with and without the fast path.
 func TestSameAnswers(t *testing.T) {
 	fast, plain := serve(t, true, &http.Server{Handler: http.HandlerFunc(echo)}), serve(t, false, &http.Server{Handler: http.HandlerFunc(echo)})
+	compareAnswers(t, 500, func() net.Conn { return dial(t, fast) }, func() net.Conn { return dial(t, plain) })
+}
+
+// compareAnswers sends chosen requests and some random ones to both kinds of server.
+func compareAnswers(t *testing.T, random uint64, dialFast, dialPlain func() net.Conn) {
+	t.Helper()
 	check := func(texts ...string) {
 		t.Helper()
-		if got, want := talk(t, fast, texts...), talk(t, plain, texts...); got != want {
+		if got, want := talk(t, dialFast(), texts...), talk(t, dialPlain(), texts...); got != want {
 			t.Errorf("%q:\n%s\nwith net/http alone:\n%s", texts, got, want)
 		}
 	}
@@ -119,6 +138,8 @@ func TestSameAnswers(t *testing.T) {
 	check(heartbeat, get, heartbeat)
 	check(heartbeat[:len(heartbeat)-26], heartbeat[len(heartbeat)-26:], heartbeat) // as Python sends it
 	check(heartbeat+heartbeat[:9], heartbeat[9:])
+	check("POST /check-in HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}" + get)
+	check("POST /b HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}\r\n" + get)
 	check("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + get)
 	check("GET /a HTTP/1.1\r\nHost: a\r\n\r\n")
 	check(strings.Replace(heartbeat, "Accept: */*", "Connection: close", 1))
@@ -126,7 +147,7 @@ func TestSameAnswers(t *testing.T) {
 	check(get + "PUT /b HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n" + get)
 	check(get + "GET /b HTTP/1.1\r\nHost: a\r\nX-Long: " + strings.Repeat("x", 3*bufferSize) + "\r\n\r\n" + get)
 	check(get + "PUT /b HTTP/1.1\r\nHost: a\r\nContent-Length: 6000\r\n\r\n" + strings.Repeat("x", 6000) + get)
-	for seed := range uint64(500) {
+	for seed := range random {
 		g := newGenerator(seed)
 		var stream []byte
 		for range 1 + g.IntN(3) {
@@ -137,9 +158,8 @@ func TestSameAnswers(t *testing.T) {
 }
 
 // begin sends a request and returns the connection.
-func begin(t *testing.T, addr, path string) *bufio.Reader {
+func begin(t *testing.T, c net.Conn, path string) *bufio.Reader {
 	t.Helper()
-	c := dial(t, addr)
 	t.Cleanup(func() { c.Close() })
 	fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: a\r\n\r\n", path)
 	return bufio.NewReader(c)
@@ -161,24 +181,34 @@ func status(t *testing.T, r *bufio.Reader) (code int, closes bool) {
 
 // A server that stops lets answers under way end, and closes the connections that wait for a request.
 func TestStop(t *testing.T) {
+	checkStop(t, nil, dial)
+}
+
+func checkStop(t *testing.T, conf *tls.Config, connect func(*testing.T, string) net.Conn) {
+	t.Helper()
 	began, finish := make(chan struct{}), make(chan struct{})
-	server := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	server := &http.Server{TLSConfig: conf, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/long" {
 			close(began)
 			<-finish
 		}
 	})}
 	addr := serve(t, true, server)
-	idle := begin(t, addr, "/")
+	silent := dial(t, addr)
+	defer silent.Close()
+	idle := begin(t, connect(t, addr), "/")
 	if code, closes := status(t, idle); code != http.StatusOK || closes {
 		t.Errorf("status %d, closes %v", code, closes)
 	}
-	long := begin(t, addr, "/long")
+	long := begin(t, connect(t, addr), "/long")
 	<-began
 	stopped := make(chan error, 1)
 	go func() { stopped <- server.Shutdown(context.Background()) }()
 	if _, err := idle.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("the idle connection: %v", err)
+	}
+	if got := readAll(t, silent); got != "" {
+		t.Errorf("the silent connection gets %q", got)
 	}
 	select {
 	case err := <-stopped:
@@ -211,7 +241,7 @@ func TestPanic(t *testing.T) {
 		ErrorLog: log.New(writer(func(b []byte) { text <- string(b) }), "", 0),
 		Handler:  http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a fault") }),
 	})
-	if _, err := begin(t, addr, "/").ReadByte(); !errors.Is(err, io.EOF) {
+	if _, err := begin(t, dial(t, addr), "/").ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("the connection: %v", err)
 	}
 	if got := <-text; !strings.HasPrefix(got, "http: panic serving 127.0.0.1:") || !strings.Contains(got, "a fault") || !strings.Contains(got, "listener_test.go") {

@@ -9,14 +9,14 @@ import (
 )
 
 // maxHeaders is how many different headers a plain request can have.
-const maxHeaders = 10
+const maxHeaders = 12
 
 // headers has the canonical names of the headers that a plain request may have, by the names that clients and proxies send.
 var headers = func() map[string]string {
 	names := map[string]string{}
 	for _, name := range [maxHeaders]string{
 		"Host", "User-Agent", "Accept", "Accept-Encoding", "Accept-Language", "Authorization", "Connection", "Content-Length", "Content-Type",
-		"X-Forwarded-For",
+		"Prefer", "X-Forwarded-For", "X-Rollcall-Node",
 	} {
 		names[name], names[strings.ToLower(name)] = name, name
 	}
@@ -63,7 +63,8 @@ var crlf = []byte("\r\n")
 func (r *request) parseLine(line string) bool {
 	method, rest, _ := strings.Cut(line, " ")
 	target, isHTTP := strings.CutSuffix(rest, " HTTP/1.1")
-	if !isHTTP || method != http.MethodGet && method != http.MethodPut && method != http.MethodDelete {
+	isKnown := method == http.MethodPut || method == http.MethodGet || method == http.MethodPost || method == http.MethodDelete
+	if !isHTTP || !isKnown {
 		return false
 	}
 	path, query, hasQuery := strings.Cut(target, "?")

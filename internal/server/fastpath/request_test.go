@@ -125,6 +125,7 @@ var (
 		"Content-Type", "Accept", "User-Agent", "Host", "host", "Content-Length", "content-length", "CONTENT-LENGTH", "Transfer-Encoding",
 		"transfer-encoding", "Connection", "connection", "Expect", "Upgrade", "Accept-Encoding", "Authorization", "X-Forwarded-For", "Pragma", "Trailer",
 		"Te", "Content-Length ", " Content-Length", "Content_Length", "Content-Encoding", "X-Other", "", "Host\x00",
+		"Prefer", "X-Rollcall-Node",
 	}
 	headerValues = []string{
 		"application/x-www-form-urlencoded", "*/*", "curl/7.88.1", "close", "keep-alive", "Keep-Alive", "close, keep-alive", "upgrade", "chunked", "identity",

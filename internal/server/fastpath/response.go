@@ -65,10 +65,7 @@ func (w *response) send(body []byte) {
 		w.head.Write(body)
 		body = nil
 	}
-	w.conn.extend(now)
-	if _, w.err = w.conn.Write(w.head.Bytes()); w.err == nil && len(body) > 0 {
-		_, w.err = w.conn.Write(body)
-	}
+	w.err = w.conn.write(w.head.Bytes(), body, now)
 }
 
 // writeHead writes all up to the body, with the headers that net/http adds.

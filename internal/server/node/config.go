@@ -58,7 +58,7 @@ type Config struct {
 	SecretPrefix []string
 	// RenewalEvents makes each heartbeat an event, as with etcd. Default: watches see changes alone.
 	RenewalEvents bool
-	// NoFastPath leaves all requests to Go's net/http. Default: without TLS, package fastpath answers the plain ones.
+	// NoFastPath leaves all requests to Go's net/http. Default: package fastpath answers the plain ones.
 	NoFastPath bool
 	// EtcdMetrics shows etcd's names on /metrics, too.
 	EtcdMetrics bool

@@ -354,13 +354,23 @@ func (n *Node) Run(ctx context.Context) error {
 // listen returns the listener of the client port for its server.
 func (n *Node) listen(server *http.Server) net.Listener {
 	l := n.clientLimits.Bound(server, n.listener)
-	if n.tls == nil && !n.cfg.NoFastPath {
-		return fastpath.Listen(server, l, httpapi.IsAnsweredAtOnce)
-	}
 	if n.tls != nil {
 		l = n.handshakes.Listen(server, l)
 	}
-	return n.tls.Listen(server, l)
+	l = n.tls.Listen(server, l)
+	if n.cfg.NoFastPath {
+		return l
+	}
+	return fastpath.Listen(server, l, isForFastPath)
+}
+
+// isForFastPath reports whether a request is answered at once. That includes all that an agent regularly sends, because one other request
+// takes its connection off the fast path.
+func isForFastPath(r *http.Request) bool {
+	if r.Method == http.MethodPost {
+		return r.URL.Path == enroll.CheckInPath
+	}
+	return httpapi.IsAnsweredAtOnce(r) || r.URL.Path == "/health"
 }
 
 // synced returns nil from when the node has the state of the other nodes until it ends, and otherwise the reason.
