@@ -11,7 +11,7 @@ import (
 
 // The goals for a joined host's heartbeat, with its share of all else that nodes and agents do.
 var (
-	heartbeatRatioGoal = measure.AtMost(2.3)
+	heartbeatRatioGoal = measure.AtMost(2.0)
 	heartbeatBytesGoal = measure.AtMost(900)
 )
 
