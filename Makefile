@@ -78,6 +78,7 @@ LBSYNCBENCHFLAGS  ?=
 DASHBOARDSFLAGS   ?=
 COMPAREFLAGS      ?=
 HEARTBEATFLAGS    ?=
+STORMFLAGS        ?=
 
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI := .cache/golangci-lint-$(GOLANGCI_VERSION)/golangci-lint
@@ -222,10 +223,14 @@ bench-lbsync: bin/bench $(RELEASED_PROGRAM) ## Benchmark lbsync with HAProxy and
 	@.ci/install-tools $(LBSYNC_TOOLS)
 	@bin/bench lbsync -release $(RELEASED_PROGRAM) $(LBSYNCBENCHFLAGS)
 
-.PHONY: bench-heartbeat
+.PHONY: bench-heartbeat bench-storm
 bench-heartbeat: bin/bench ## Benchmark the heartbeats of joined hosts against a bare TLS server; needs root.
 	@.ci/install-tools ip
 	@unshare --net sh -c 'ip link set lo up && exec bin/bench heartbeat $(HEARTBEATFLAGS)'
+
+bench-storm: bin/bench $(RELEASED_PROGRAM) ## Check that nodes with little spare CPU recover when all hosts reconnect; needs root.
+	@.ci/install-tools haproxy ip nft
+	@unshare --net sh -c 'ip link set lo up && exec bin/bench storm -release $(RELEASED_PROGRAM) "$$@"' - $(STORMFLAGS)
 
 compare: bin/bench test-traefik .cache/others/bin/consul ## Compare Rollcall, Consul, Traefik, Caddy and etcd in failure scenarios; needs root and micromamba.
 	@.ci/install-tools haproxy nginx etcd curl jq ip nft

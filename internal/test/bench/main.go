@@ -1,5 +1,5 @@
 // Command bench measures Rollcall and prints what it found as Markdown. Its first argument names a suite of rows; the other
-// arguments are flags. The make targets bench, bench-cluster, bench-lbsync, compare and dashboards run it.
+// arguments are flags. The make targets bench, bench-cluster, bench-lbsync, bench-heartbeat, bench-storm, compare and dashboards run it.
 //
 // Each suite lists its rows in one place, where a new one is added: store/suites.go for the registry beside etcd, and
 // balancers/suite.go for lbsync with HAProxy and nginx. What rows have in common is in package measure.
@@ -31,6 +31,7 @@ var suites = map[string]func(*measure.Bench) measure.Suite{
 	"lbsync":     balancers.Suite,
 	"compare":    compare.Suite,
 	"heartbeat":  compare.Heartbeat,
+	"storm":      compare.Storm,
 	"dashboards": dashboards.Suite,
 }
 

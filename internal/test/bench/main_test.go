@@ -16,7 +16,7 @@ func TestEachSuiteHasHelp(t *testing.T) {
 	}
 	for _, args := range [][]string{nil, {"none"}} {
 		err := run(t.Context(), args, nil, nil)
-		if err == nil || !strings.Contains(err.Error(), "cluster, compare, dashboards, heartbeat, lbsync, node") {
+		if err == nil || !strings.Contains(err.Error(), "cluster, compare, dashboards, heartbeat, lbsync, node, storm") {
 			t.Errorf("%v: %v", args, err)
 		}
 	}

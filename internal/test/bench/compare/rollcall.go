@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type rollcall struct {
 	*site
 	admin  *client.Client   // at another node than the load balancer
 	joined []*testsite.Host // by the host's number
+
+	hostsToJoin int // 0 is maxHosts
 
 	crowdToken func() (enroll.Secret, error)
 	// crowdPace spreads the starts, and with them the check-ins, as in a fleet that has run for a while.
@@ -51,7 +54,7 @@ func (r *rollcall) adopt(name string, s *testsite.Service) *measure.Process {
 
 // balance also has all hosts join in advance, as the other systems' machines are ready before their hosts start.
 func (r *rollcall) balance(ctx context.Context) error {
-	for number := range maxHosts {
+	for number := range cmp.Or(r.hostsToJoin, maxHosts) {
 		o := testsite.HostOptions{Name: fmt.Sprint("fe", number), Address: r.newHost(number).addr(), Check: healthPath}
 		h, err := r.cluster.JoinHost(ctx, o)
 		if err == nil {

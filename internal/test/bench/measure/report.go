@@ -129,6 +129,9 @@ func (t Target) Verdict(v float64) string {
 	}
 }
 
+// IsMissed reports whether there is a target, and a figure does not reach it.
+func (t Target) IsMissed(v float64) bool { return t.Verdict(v) == missed }
+
 // Judge returns four cells: the target, the median of some figures, the smallest and the largest, and the verdict.
 func (t Target) Judge(figures []float64) []string {
 	return append(append([]string{t.String()}, Middle(figures)...), t.Verdict(Median(figures)))
