@@ -262,3 +262,26 @@ func TestDeletedLeasesAreForgotten(t *testing.T) {
 		}
 	})
 }
+
+// A host outlives a long wait for an overloaded node, and a dead one still leaves.
+func TestLeasesInAnOverload(t *testing.T) {
+	const ttl = 15 * time.Second
+	for name, tt := range map[string]struct{ overload, want time.Duration }{
+		"none":       {0, ttl},
+		"40 seconds": {40 * time.Second, ttl + 35*time.Second},
+		"endless":    {time.Hour, overloadSlowdown * ttl},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			s := New(Options{IsOverloaded: func() bool { return time.Since(began) <= tt.overload }})
+			run(t, s)
+			put(t, s, "/a", putLeased("1", ttl))
+			for exists(s, "/a") && time.Since(began) < time.Hour {
+				pass(upkeepInterval)
+			}
+			if got := time.Since(began); (got - tt.want).Abs() > 2*time.Second {
+				t.Errorf("%s: the lease lasts %v, want %v", name, got, tt.want)
+			}
+		})
+	}
+}

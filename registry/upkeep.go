@@ -57,9 +57,10 @@ func (s *state) compensate(now time.Time) {
 
 // slowLeases adds most of the time since the previous upkeep to all deadlines, if the node is overloaded.
 func (s *state) slowLeases(now time.Time) {
-	passed := min(now.Sub(s.lastUpkeep), upkeepInterval+pauseLimit) // More is a pause.
+	passed := now.Sub(s.lastUpkeep)
 	s.lastUpkeep = now
-	if s.isOverloaded != nil && s.isOverloaded() && !s.leases.held {
+	isPause := passed > upkeepInterval+pauseLimit
+	if s.isOverloaded != nil && s.isOverloaded() && !isPause && !s.leases.held {
 		s.leases.epoch = s.leases.epoch.Add(passed - passed/overloadSlowdown)
 	}
 }
