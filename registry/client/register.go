@@ -45,8 +45,8 @@ type RegisterOptions struct {
 	OnReplaced func(value string)
 	// OnRecreated, if not nil, is called when a heartbeat has found the entry missing and has written it again. It must be quick.
 	OnRecreated func()
-	// OnQuiet, if not nil, is called after each heartbeat with whether the node calls the entry quiet: nobody has a question for its agent.
-	// A node says that only to the agents of joined hosts, and closes the connection when it ends; see [Client.EndQuiet]. It must be quick.
+	// OnQuiet, if not nil, is called after each accepted heartbeat with whether the entry is quiet: nobody has a question for its agent, and
+	// the node will close the connection when somebody has; see [Client.ConnectionClosed]. Only joined hosts are told so. It must be quick.
 	OnQuiet func(bool)
 	// Logger receives changes of state: registered, failing, recovered, removed. nil means the client's.
 	Logger *slog.Logger
@@ -78,8 +78,9 @@ type Registration struct {
 
 	due     chan struct{} // has a value if the entry has to be written at once
 	renewed chan struct{} // has a value after another registration has renewed this one
-	woken   chan struct{} // has a value after [Client.EndQuiet]
-	isQuiet atomic.Bool
+	woken   chan struct{} // has a value after [Client.ConnectionClosed]
+
+	quietUntil atomic.Uint64 // the number of closed connections at which the entry is woken; 0 if it is not quiet
 
 	// What follows belongs to KeepAlive and Remove.
 
@@ -175,16 +176,14 @@ func (g *Registration) KeepAlive(ctx context.Context) error {
 func (g *Registration) awaitNext(ctx context.Context) {
 	next := time.NewTimer(g.wait())
 	defer next.Stop()
-	latest := time.Now()
 	for {
 		select {
 		case <-g.renewed:
 			g.note(ctx, nil)
-			latest = time.Now()
 			next.Reset(g.wait())
 		case <-g.woken:
-			if g.isQuiet.Load() && g.failures == 0 {
-				next.Reset(g.wakeDelay(latest))
+			if g.isWoken() && g.failures == 0 {
+				next.Reset(g.wait())
 			}
 		case <-next.C:
 			return
@@ -206,9 +205,10 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 	case <-g.renewed: // An earlier success must not hide a failure of this heartbeat.
 	default:
 	}
+	closes := g.beginHeartbeat()
 	value, steady := g.current()
 	if steady {
-		if renewed, err := g.renewAll(sending); renewed {
+		if renewed, err := g.renewAll(sending, closes); renewed {
 			return err
 		}
 	}
@@ -223,6 +223,7 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 	}
 	resp, err := g.client.do(sending, put)
 	if err == nil {
+		g.noteQuiet(resp.isQuiet, closes)
 		g.noteAnswer(ctx, resp)
 		g.written = []string{value}
 	}
@@ -234,7 +235,6 @@ func (g *Registration) heartbeat(ctx context.Context) error {
 
 // noteAnswer passes on what the answer to a write says beside success.
 func (g *Registration) noteAnswer(ctx context.Context, resp *Response) {
-	g.noteQuiet(resp.isQuiet)
 	if resp.Warning != "" {
 		g.log.LogAttrs(ctx, slog.LevelWarn, "warning from the registry", slog.String("warning", resp.Warning))
 	}
@@ -255,10 +255,13 @@ func (g *Registration) timeout() time.Duration {
 	return min(g.client.timeout, max(g.opts.Interval, minHeartbeatTimeout))
 }
 
-// wait is the time to the next heartbeat: the interval, or less while the entry is in danger.
+// wait is the time to the next heartbeat: the interval, or less while the entry is in danger or may have a question.
 func (g *Registration) wait() time.Duration {
 	if g.failures > 0 {
 		return min(pause(g.failures), g.opts.Interval)
+	}
+	if g.isWoken() {
+		return g.wakeDelay()
 	}
 	return jitter(g.opts.Interval, heartbeatJitter)
 }

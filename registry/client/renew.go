@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,7 +24,7 @@ func (c *Client) Renew(ctx context.Context, values map[string]string, ttl time.D
 // A renewal is the answer to many heartbeats.
 type renewal struct {
 	Others  []string
-	Asked   []string // the exceptions to isQuiet
+	Asked   []string // the keys that are not quiet, although the others are
 	isQuiet bool
 }
 
@@ -65,9 +66,12 @@ func decodeOwn(header http.Header, status int, body []byte) (*Response, error) {
 
 // registrations are those of a client that are kept alive. The first one that is due renews all that have the same TTL.
 type registrations struct {
-	mu    sync.Mutex
-	all   map[*Registration]bool
-	apart time.Time // until when each is renewed by itself
+	closes atomic.Uint64 // calls of [Client.ConnectionClosed]
+
+	mu      sync.Mutex
+	all     map[*Registration]bool
+	apart   time.Time // until when each is renewed by itself
+	wokenAt time.Time // of the latest heartbeat that such a call has caused
 }
 
 // apartTime is how long registrations are renewed by themselves after a request that renewed none of them: the server may not know it.
@@ -108,7 +112,7 @@ func (r *registrations) steady(ttl time.Duration) map[string]*Registration {
 }
 
 // renewAll renews this registration and all others that can go with it. It returns false if this one has to be written.
-func (g *Registration) renewAll(ctx context.Context) (renewed bool, err error) {
+func (g *Registration) renewAll(ctx context.Context, closes uint64) (renewed bool, err error) {
 	together := g.client.registrations.steady(g.opts.TTL)
 	if together[g.key] != g || len(together) < 2 {
 		return false, nil
@@ -131,7 +135,7 @@ func (g *Registration) renewAll(ctx context.Context) (renewed bool, err error) {
 		delete(together, key)
 	}
 	for key, one := range together {
-		one.noteQuiet(answer.isQuiet && !slices.Contains(answer.Asked, key))
+		one.noteQuiet(answer.isQuiet && !slices.Contains(answer.Asked, key), closes)
 		signal(one.renewed)
 	}
 	return together[g.key] == g, nil
