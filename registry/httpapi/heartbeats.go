@@ -51,8 +51,9 @@ const quietHeader = "X-Rollcall-Quiet"
 
 var quietValue = []string{"1"}
 
+// isQuiet is false at the limit on connections. There, each agent that reconnects would evict the next, and so wake it.
 func (a *api) isQuiet(r *http.Request, entry registry.Key) bool {
-	return a.opts.Quiet != nil && a.opts.Quiet(r, entry)
+	return a.opts.Quiet != nil && !a.opts.ClientLimits.isFull() && a.opts.Quiet(r, entry)
 }
 
 // markQuiet sets the header if some entries are quiet, and then returns the exceptions.

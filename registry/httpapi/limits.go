@@ -99,7 +99,10 @@ func (cl *ClientLimits) exceedsRate(r *http.Request) bool {
 	return cl != nil && cl.rates != nil && !cl.rates.allow(clientOf(r), time.Now())
 }
 
-// beginWatch counts a watch until release is called. Each agent has a passive one, and these leave half of each limit to heartbeats and lbsync.
+// isFull reports whether a new connection would take the place of an idle one.
+func (cl *ClientLimits) isFull() bool { return cl != nil && cl.conns.count() >= cl.conns.limit }
+
+// beginWatch counts a watch until release is called. Agents have passive ones, which leave half of each limit to heartbeats and lbsync.
 func (cl *ClientLimits) beginWatch(r *http.Request, isPassive bool) (release func(), refused *refusal) {
 	if cl != nil && isPassive && cl.conns.count() > cl.conns.limit/2 {
 		return nil, cl.refuse(LimitConnections, fmt.Sprintf("a passive watch needs half of the %d connections to be free (max-connections)", cl.conns.limit))
