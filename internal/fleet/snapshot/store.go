@@ -69,7 +69,7 @@ func (s *Store) appendFiles(files []File, l registry.Listing, now time.Time) []F
 		entry := hoststate.Entry{Value: l.Value, Since: l.Since()}
 		if l.HasLease() {
 			entry.TTL = l.TTL()
-			entry.Left = time.Duration(max(l.TTLSeconds(now), 1)) * time.Second // The node may have extended the lease.
+			entry.Left = time.Duration(max(l.TTLSeconds(now), 1)) * time.Second // It may be overdue, but 0 means no TTL.
 		}
 		files = append(files, File{string(l.Key), entry, l.ModifiedIndex})
 	}

@@ -8,8 +8,8 @@ import (
 	"rollcall/internal/model/dirs"
 )
 
-// An entry that is up may describe the previous release, so a wait asks the agent for a new check. Both write the same key, which the agent
-// watches. Each answer covers all recent questions, and a wait that misses its own in an answer asks again. So it does not matter whose
+// An entry that is up may describe the previous release, so a wait asks the agent for a new check. Both write the same key.
+// Each answer covers all recent questions, and a wait that misses its own in an answer asks again. So it does not matter whose
 // write wins. The entry itself does not change, because other programs read it.
 
 const (
@@ -22,7 +22,7 @@ func Key(entry string) string { return dirs.Checks + entry }
 
 // A Message is the question of a wait, or the answer of an agent.
 type Message struct {
-	// Question is a random id. An answer has none.
+	// Question is a random id. An answer has none. A node that wakes the agent adds it to Pending.
 	Question string `json:"question,omitempty"`
 	// Passed are the questions after which the service has passed its check, and Pending are the others.
 	Passed  []string `json:"passed,omitempty"`

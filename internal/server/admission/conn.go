@@ -32,6 +32,7 @@ type Conn struct {
 	isAgent  bool
 	hasTurn  atomic.Bool
 	isHungUp atomic.Bool
+	isClosed atomic.Bool
 
 	// Guarded by queue.mu.
 	place    *list.Element
@@ -66,10 +67,12 @@ func (c *Conn) interruptRead() {
 // IsAgent reports whether the client has said in its handshake that it is an agent. No proxy that speaks HTTP lies in between then.
 func (c *Conn) IsAgent() bool { return c.isAgent }
 
-// HangUp makes the server close the connection, after the response if a request is in progress.
-func (c *Conn) HangUp() {
+// HangUp makes the server close the connection, after the response if a request is in progress. It reports whether it was still open.
+func (c *Conn) HangUp() (wasOpen bool) {
+	wasOpen = !c.isClosed.Load()
 	c.isHungUp.Store(true)
 	c.interruptRead()
+	return wasOpen
 }
 
 // Read implements [net.Conn].
@@ -88,6 +91,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 
 // Close implements [net.Conn].
 func (c *Conn) Close() error {
+	c.isClosed.Store(true)
 	c.endTurn()
 	return c.Conn.Close()
 }

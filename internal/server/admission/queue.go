@@ -4,7 +4,7 @@
 // So handshakes take turns, and these rules hold while some wait:
 //   - Requests on established connections come first.
 //   - Agents get every second turn. So load balancers, operators and probes do not wait behind them, and cannot starve them.
-//   - Within these two groups the newest is next, because the client of an old one is about to give up.
+//   - Within these two groups the newest is next, because its client is the least likely to give up before the end.
 //   - One whose client has left is dropped, and has cost almost nothing.
 package admission
 
@@ -35,7 +35,7 @@ type Queue struct {
 	served *list.List // the one of these two that has had the latest turn
 }
 
-// NewQueue returns a queue whose handshakes use at most half of the cores.
+// NewQueue returns a queue with a turn for every second core.
 func NewQueue() *Queue { return &Queue{free: max(1, runtime.GOMAXPROCS(0)/2)} }
 
 // Listen returns a listener for a server, whose connections are of the type [*Conn]. TLS goes on top of it.

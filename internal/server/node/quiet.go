@@ -18,14 +18,16 @@ import (
 // A wait asks an agent for a new health check by writing a key. A watch for that key would double the agent's connections, and it is rarely
 // written. So a node calls an entry quiet while the key does not exist, and hangs up on the agent when it appears. The agent then sends
 // a heartbeat immediately, learns that the entry is not quiet, and watches until it is again.
+//
+// That takes longer than a wait allows for the first sign of an agent, above all in an overload. So the node gives that sign.
 
 // rewatchInterval is the time between two attempts to watch the questions.
 const rewatchInterval = 5 * time.Second
 
-// quietEntries has the connection on which each quiet entry was called so. The zero value is ready for concurrent use.
+// quietEntries has the connection of the latest heartbeat of each quiet entry. The zero value is ready for concurrent use.
 type quietEntries struct {
 	mu    sync.Mutex                       // guards what follows
-	limit int                              // the size at which conns loses the entries that have left
+	limit int                              // the size at which the keys that no longer exist are removed from conns
 	conns map[registry.Key]*admission.Conn // nil while the node does not watch the questions
 }
 
@@ -79,17 +81,31 @@ func (n *Node) followQuestions(ctx context.Context, watch *registry.Watch) {
 		if err != nil {
 			return
 		}
-		n.quiet.end(registry.Key(strings.TrimPrefix(string(notice.Event.Node.Key), dirs.Checks)))
+		message := notice.Event.Node
+		if n.quiet.end(registry.Key(strings.TrimPrefix(string(message.Key), dirs.Checks))) {
+			n.acknowledge(message)
+		}
 	}
 }
 
-func (q *quietEntries) end(entry registry.Key) {
+// acknowledge marks a question as pending, and leaves it for the agent to read.
+func (n *Node) acknowledge(message *registry.Node) {
+	question := healthcheck.Parse(message.Value).Question
+	if question == "" {
+		return
+	}
+	pending := healthcheck.Message{Question: question, Pending: []string{question}}
+	options := registry.PutOptions{Value: pending.Value(), TTL: healthcheck.TTL, PrevValue: message.Value}
+	_, _ = n.store.Put(message.Key, options) // The agent may have answered already.
+}
+
+// end hangs up on the agent of an entry. It reports whether the entry was quiet, and its agent still connected.
+func (q *quietEntries) end(entry registry.Key) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if c := q.conns[entry]; c != nil {
-		c.HangUp()
-		delete(q.conns, entry)
-	}
+	c := q.conns[entry]
+	delete(q.conns, entry)
+	return c != nil && c.HangUp()
 }
 
 // reset ends the quiet of all entries.
