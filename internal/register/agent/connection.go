@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"slices"
 
 	"rollcall/internal/register/transport"
 	"rollcall/internal/security/enroll"
@@ -17,7 +18,11 @@ type connection struct {
 // connection returns that of a service. Services that are loaded together share it, and with it their heartbeats, if they ask the same
 // nodes in the same way.
 func (h *Host) connection(s *Settings) (connection, error) {
-	way := fmt.Sprint(s.Endpoints, s.TLS, s.TokenFile, s.TTL)
+	nodes := s.Endpoints
+	if _, joined := enroll.Joined(s.TLS.Cert); joined { // The join of each service writes them in a random order.
+		nodes = slices.Sorted(slices.Values(nodes))
+	}
+	way := fmt.Sprint(nodes, s.TLS, s.TokenFile, s.TTL)
 	if c, exists := h.clients[way]; exists {
 		return c, nil
 	}
@@ -36,7 +41,10 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 	if err != nil {
 		return connection{}, err
 	}
-	dial := transport.Network(h.LocalAddr) // Requests come from the address of {ip}, as a rule with own_address demands.
+	dial := h.Dial
+	if dial == nil {
+		dial = transport.Network(nil) // Requests come from the address of {ip}, as a rule with own_address demands.
+	}
 	requests := transport.New(transport.Options{TLS: conf, Dial: dial, Nodes: len(s.Endpoints), IdleTimeout: 2 * s.TTL})
 	options := client.Options{Logger: h.Log, Transport: h.Transport, Token: client.TokenFile(s.TokenFile)}
 	if h.Transport == nil {
@@ -49,7 +57,7 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 	if err != nil {
 		return connection{}, err
 	}
-	requests.OnClose = c.EndQuiet
+	requests.OnClose = c.ConnectionClosed
 	if _, joined := enroll.Joined(s.TLS.Cert); !joined {
 		return connection{client: c}, nil
 	}

@@ -19,6 +19,7 @@ import (
 	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/register/cloud"
+	"rollcall/internal/register/transport"
 	"rollcall/internal/security/enroll"
 	"rollcall/registry/client"
 )
@@ -55,8 +56,8 @@ type Host struct {
 	Version string
 	// MetricsAddr is the open port that the nodes list for Prometheus. It may be nil.
 	MetricsAddr net.Addr
-	// LocalAddr is where heartbeats come from, so that a benchmark can run many hosts on one machine. nil leaves that to the kernel.
-	LocalAddr net.Addr
+	// Dial opens the connections to the nodes, so that a benchmark or a simulation can run many hosts. nil is the machine's network.
+	Dial transport.Dial
 	// Transport carries the requests to the nodes in tests. nil is the network.
 	Transport http.RoundTripper
 

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// burst is how many responses a request sees go by before it opens a further connection. Then the agent's own requests are the queue.
+	// burst is how many responses a request sees go by before it opens a further connection. Then the node is quick, and the
+	// agent has many requests.
 	burst = 4
 	// A shared endpoint gets sharedDials connections in a row without a response, because the next may lead to a node that works. From then
 	// on it gets one in each sharedInterval.
@@ -34,7 +35,18 @@ type endpoint struct {
 type request struct {
 	endpoint        *endpoint
 	responsesBefore int // of the endpoint
-	needsConn       bool
+	hasConn         bool
+	hasEnded        bool
+}
+
+func (r *request) needsConn() bool { return !r.hasConn && !r.hasEnded }
+
+// end may be called again.
+func (r *request) end() {
+	if !r.hasEnded {
+		r.hasEnded = true
+		r.endpoint.requests--
+	}
 }
 
 type requestKey struct{}
@@ -77,6 +89,7 @@ func (t *Transport) dialIfNeeded(ctx context.Context, network, address string) (
 		})
 		return nil, err
 	}
+	_ = dialed.SetReadDeadline(time.Now().Add(t.patience)) // net/http would wait a minute for a proxy.
 	t.update(func() { c.Conn = dialed })
 	return c, nil
 }
@@ -86,7 +99,7 @@ func (t *Transport) awaitNeed(r *request, c *conn) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := r.endpoint
-	for r.needsConn && !e.admits(r) {
+	for r.needsConn() && !e.admits(r) {
 		changed := t.changed
 		t.mu.Unlock()
 		select {
@@ -95,7 +108,7 @@ func (t *Transport) awaitNeed(r *request, c *conn) error {
 		}
 		t.mu.Lock()
 	}
-	if !r.needsConn {
+	if !r.needsConn() {
 		return errNotNeeded
 	}
 	e.conns++
@@ -118,9 +131,14 @@ type conn struct {
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
-		c.answered.Do(func() { c.transport.update(func() { delete(c.endpoint.unanswered, c) }) })
+		c.answered.Do(c.noteAnswer)
 	}
 	return n, err
+}
+
+func (c *conn) noteAnswer() {
+	_ = c.SetReadDeadline(time.Time{}) // If the connection is broken, its next use says so.
+	c.transport.update(func() { delete(c.endpoint.unanswered, c) })
 }
 
 // Close implements [net.Conn].

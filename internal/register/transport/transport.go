@@ -21,8 +21,9 @@ import (
 const (
 	// DialTimeout leaves time to ask another node before the next heartbeat.
 	DialTimeout = 2 * time.Second
-	// redialInterval is the mean time between two new connections while no node answers a handshake.
-	redialInterval = 5 * time.Second
+	// patiencePerNode, times the number of nodes, is how long a handshake may wait. So while no node answers, an agent opens one
+	// connection in this time.
+	patiencePerNode = 5 * time.Second
 )
 
 // sharedHeader is in the responses of an endpoint that leads to any one of several nodes.
@@ -45,9 +46,10 @@ type Transport struct {
 	// OnClose is called when a node's connection has ended after some use. It must be quick. Set it before the first request.
 	OnClose func()
 
-	dial    Dial
-	sparing *http.Transport // dials by the rules of [endpoint.admits]
-	free    *http.Transport // for watches, which keep a connection busy, and for plain HTTP
+	dial      Dial
+	patience  time.Duration   // for the first response on a connection
+	limited   *http.Transport // dials by the rules of [endpoint.admits]
+	unlimited *http.Transport // for watches, which keep a connection busy, and for plain HTTP
 
 	mu        sync.Mutex // guards what follows, and all endpoints and requests
 	endpoints map[string]*endpoint
@@ -57,37 +59,57 @@ type Transport struct {
 // New returns a transport without connections.
 func New(o Options) *Transport {
 	t := &Transport{OnClose: func() {}, dial: o.Dial, endpoints: map[string]*endpoint{}, changed: make(chan struct{})}
-	t.free = &http.Transport{
+	t.patience = time.Duration(o.Nodes) * patiencePerNode
+	t.unlimited = &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: o.Dial,
 		TLSClientConfig: o.TLS, TLSHandshakeTimeout: DialTimeout, IdleConnTimeout: o.IdleTimeout,
 	}
-	t.sparing = &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: t.dialIfNeeded,
-		TLSClientConfig: pki.AsAgent(o.TLS), TLSHandshakeTimeout: time.Duration(o.Nodes) * redialInterval, IdleConnTimeout: o.IdleTimeout,
+	t.limited = &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: t.dialIfNeeded, MaxIdleConnsPerHost: 1,
+		TLSClientConfig: pki.AsAgent(o.TLS), TLSHandshakeTimeout: t.patience, IdleConnTimeout: o.IdleTimeout,
 	}
 	return t
 }
 
-// Unwrap returns the transport of the heartbeats.
-func (t *Transport) Unwrap() *http.Transport { return t.sparing }
+// Unwrap returns the transport of the heartbeats, with its dialer and its proxy.
+func (t *Transport) Unwrap() *http.Transport { return t.limited }
 
 // CloseIdleConnections is for [http.Client.CloseIdleConnections].
 func (t *Transport) CloseIdleConnections() {
-	t.sparing.CloseIdleConnections()
-	t.free.CloseIdleConnections()
+	t.limited.CloseIdleConnections()
+	t.unlimited.CloseIdleConnections()
 }
 
 // RoundTrip implements [http.RoundTripper].
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme != "https" || req.URL.Query().Has("wait") {
-		return t.free.RoundTrip(req)
+	if req.URL.Scheme != "https" {
+		return t.unlimited.RoundTrip(req)
+	}
+	if req.URL.Query().Has("wait") {
+		return t.watch(req)
 	}
 	r := t.begin(req.URL.Host)
 	ctx := httptrace.WithClientTrace(context.WithValue(req.Context(), requestKey{}, r), &httptrace.ClientTrace{
-		GetConn: func(string) { t.update(func() { r.needsConn = true }) },
-		GotConn: func(httptrace.GotConnInfo) { t.update(func() { r.needsConn = false }) },
+		GetConn: func(string) { t.update(func() { r.hasConn = false }) },
+		GotConn: func(httptrace.GotConnInfo) { t.update(func() { r.hasConn = true }) },
 	})
-	resp, err := t.sparing.RoundTrip(req.WithContext(ctx))
+	if req.Method == http.MethodGet {
+		return t.read(r, req.WithContext(ctx))
+	}
+	return t.send(r, req.WithContext(ctx))
+}
+
+// watch leaves no connection behind if it is canceled during its dial.
+func (t *Transport) watch(req *http.Request) (*http.Response, error) {
+	resp, err := t.unlimited.RoundTrip(req)
+	if err != nil {
+		t.unlimited.CloseIdleConnections()
+	}
+	return resp, err
+}
+
+func (t *Transport) send(r *request, req *http.Request) (*http.Response, error) {
+	resp, err := t.limited.RoundTrip(req)
 	t.update(func() { t.endLocked(r, resp) })
 	return resp, err
 }
@@ -115,8 +137,7 @@ func (t *Transport) begin(host string) *request {
 
 // endLocked notes the end of a request. After a response, it gives up the handshakes that no request waits for, before a node works on them.
 func (t *Transport) endLocked(r *request, resp *http.Response) {
-	r.needsConn = false
-	r.endpoint.requests--
+	r.end()
 	if resp == nil {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"rollcall/gossip/gossiptest"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
+	"rollcall/internal/test/memnet"
 	"rollcall/registry/client"
 )
 
@@ -56,8 +57,14 @@ func (m *machine) write(name string, content []byte) string {
 	return path
 }
 
+// transport returns the way from the machine to the nodes.
 func (m *machine) transport() *http.Transport {
-	return newTransport(m.port, must(m.tls.Config()), m.sessions)
+	conf := must(m.tls.Config())
+	conf.CurvePreferences = []tls.CurveID{tls.X25519} // This and the sessions save CPU time.
+	conf.ClientSessionCache = m.sessions
+	return &http.Transport{
+		DialContext: memnet.Dialer(m.port), TLSClientConfig: conf, TLSHandshakeTimeout: memnet.DialTimeout, MaxIdleConnsPerHost: 64,
+	}
 }
 
 func (m *machine) isRunning() bool { return m.stop != nil }

@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
 	"rollcall/internal/server/node"
+	"rollcall/internal/test/memnet"
 	"rollcall/registry/backup"
 	"rollcall/registry/disk"
 )
@@ -45,7 +46,7 @@ func (n *registryNode) start() {
 	cfg := node.DefaultConfig()
 	cfg.Name = n.name
 	cfg.DataDir = n.dataDir()
-	cfg.Listener = newListener(n.apiPort)
+	cfg.Listener = memnet.Listen(n.apiPort)
 	cfg.TLS = tlsfiles.Config{Cert: n.tls.Cert, Key: n.tls.Key, ClientCA: n.tls.CACert}
 	cfg.CAKey = n.write("etc/ca-key.pem", s.caKey)
 	cfg.Access = n.write("etc/access.yaml", must(os.ReadFile(accessRules)))

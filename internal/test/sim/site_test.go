@@ -23,6 +23,7 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/route"
 	"rollcall/internal/register/agent"
+	"rollcall/internal/test/memnet"
 	"rollcall/lbsync"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/follow"
@@ -186,11 +187,12 @@ func (h *host) start() { h.startAt(pick(h.site, h.site.nodes...)) }
 func (h *host) startAt(first *registryNode) {
 	settings := agent.Defaults()
 	settings.Endpoints = h.site.endpoints(first)
+	settings.TLS = h.tls
 	settings.Key = h.key()
 	settings.Value = h.address()
 	h.hasGivenUp.Store(false)
 	warnings := slog.NewTextHandler(h, &slog.HandlerOptions{Level: slog.LevelWarn})
-	a := &agent.Host{Log: slog.New(slog.NewMultiHandler(warnings, h.site.logger(h.name).Handler())), Transport: h.transport()}
+	a := &agent.Host{Log: slog.New(slog.NewMultiHandler(warnings, h.site.logger(h.name).Handler())), Dial: memnet.Dialer(h.port)}
 	a.Load = func() ([]agent.Settings, error) { return []agent.Settings{settings}, nil }
 	waiting, hurry := context.WithCancel(context.Background())
 	h.hurry = hurry

@@ -35,6 +35,13 @@ func (s *Site) JoinHost(ctx context.Context, o HostOptions) (_ *Host, err error)
 	return h, s.setup.host(ctx, h)
 }
 
+// JoinService adds a service at the same address to a host. The result is for its settings: the host's own agent runs both.
+func (s *Site) JoinService(ctx context.Context, h *Host, service string) (*Host, error) {
+	also := &Host{Machine: h.Machine, Key: s.Prefix(service) + "/" + h.options.Name, options: h.options}
+	also.options.Service = service
+	return also, s.setup.host(ctx, also)
+}
+
 func (h *Host) file() string { return "etc/rollcall/register.d/" + h.options.Service + ".yaml" }
 
 // Configure sets keys in the service's file, such as "{ttl: 2s, rise: 1}". A running agent needs a reload.

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"rollcall/internal/register/agent"
+	"rollcall/internal/register/transport"
 	"rollcall/registry/client"
 )
 
@@ -98,7 +99,7 @@ func (h crowdHost) runAgent(ctx context.Context) {
 	host := agent.Host{
 		Load:        func() ([]agent.Settings, error) { return []agent.Settings{settings}, nil },
 		Log:         slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		LocalAddr:   &net.TCPAddr{IP: net.ParseIP(h.IP)},
+		Dial:        transport.Network(&net.TCPAddr{IP: net.ParseIP(h.IP)}),
 		MetricsAddr: &net.TCPAddr{IP: net.IPv4zero, Port: 4003}, // Check-ins announce it. Nothing listens there.
 	}
 	if err := host.Run(ctx, ctx); err != nil {
