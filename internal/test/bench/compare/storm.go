@@ -48,16 +48,19 @@ const treeSide, releaseSide, mixedSide = "tree", "release", "mixed"
 
 // A stormEvent disturbs the nodes, and returns when they may recover.
 type stormEvent struct {
-	name   string
-	factor float64 // A node may use this many times its calm CPU.
-	happen func(*stormSite, context.Context) error
+	name     string
+	factor   float64 // A node may use this many times its calm CPU.
+	happen   func(*stormSite, context.Context) error
+	isShared bool // The crowd reaches the nodes at one address, as with a Kubernetes Service.
 }
 
 var stormEvents = []stormEvent{
-	{"restart", 3, (*stormSite).restart},
-	{"pause", 3, (*stormSite).pause},
-	{"kill", 2.5, (*stormSite).kill},
-	{"starve", 3, (*stormSite).starve},
+	{name: "restart", factor: 3, happen: (*stormSite).restart},
+	{name: "pause", factor: 3, happen: (*stormSite).pause},
+	{name: "kill", factor: 2.5, happen: (*stormSite).kill},
+	{name: "starve", factor: 3, happen: (*stormSite).starve},
+	{name: "shared-restart", factor: 3, happen: (*stormSite).restart, isShared: true},
+	{name: "shared-pause", factor: 3, happen: (*stormSite).pause, isShared: true},
 }
 
 type stormBench struct {

@@ -59,7 +59,7 @@ func (s *stormSite) readUnrest(ctx context.Context) (u unrest, err error) {
 	u.recovered = s.countLogged("heartbeat recovered")
 	u.failed = s.countLogged("heartbeat failed")
 	u.opened, err = s.openedConnections(ctx)
-	filter := "dport = :" + strings.Join(s.nodePorts(), " or dport = :")
+	filter := "dport = :" + strings.Join(append(s.nodePorts(), sharedPort), " or dport = :")
 	sockets, unread := exec.CommandContext(ctx, "ss", "-tinHO", "state", "established", "state", "syn-sent", filter).Output()
 	for line := range bytes.Lines(sockets) {
 		if !bytes.Contains(line, []byte("bytes_received:")) && sentLongAgo.Match(line) {
@@ -89,6 +89,10 @@ func (s *stormSite) nodePorts() (all []string) {
 func (s *stormSite) countConnections(ctx context.Context) error {
 	rules := "add table ip storm; flush table ip storm; add chain ip storm out { type filter hook output priority 0; }; " +
 		"add rule ip storm out tcp sport { " + strings.Join(s.nodePorts(), ", ") + " } tcp flags & syn == syn counter"
+	return runNft(ctx, rules)
+}
+
+func runNft(ctx context.Context, rules string) error {
 	out, err := exec.CommandContext(ctx, "nft", rules).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("nft: %w: %s", err, out)
