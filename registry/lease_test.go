@@ -266,6 +266,7 @@ func TestDeletedLeasesAreForgotten(t *testing.T) {
 // A host outlives a long wait for an overloaded node, and a dead one still leaves.
 func TestLeasesInAnOverload(t *testing.T) {
 	const ttl = 15 * time.Second
+	const precision = 2 * upkeepInterval * overloadSlowdown // Neither the first upkeep nor the last extends the lease.
 	for name, tt := range map[string]struct{ overload, want time.Duration }{
 		"none":       {0, ttl},
 		"40 seconds": {40 * time.Second, ttl + 35*time.Second},
@@ -279,7 +280,7 @@ func TestLeasesInAnOverload(t *testing.T) {
 			for exists(s, "/a") && time.Since(began) < time.Hour {
 				pass(upkeepInterval)
 			}
-			if got := time.Since(began); (got - tt.want).Abs() > 2*time.Second {
+			if got := time.Since(began); (got - tt.want).Abs() > precision {
 				t.Errorf("%s: the lease lasts %v, want %v", name, got, tt.want)
 			}
 		})

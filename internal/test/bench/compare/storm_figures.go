@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"rollcall/internal/test/bench/measure"
 	"rollcall/registry/client"
 )
@@ -22,11 +24,11 @@ func (s *stormSite) measureCalm(ctx context.Context) error {
 		return err
 	}
 	used, err := measure.During(func() error { return measure.Pause(ctx, calmWindow) }, s.nodeCPU)
-	memory, unread := memoryOf(s.nodes...)
+	memory, unread := s.memoryPerHost()
 	nodes := float64(len(s.nodes))
 	s.calmCores = used[0] / calmWindow.Seconds() / nodes
 	s.figures[calmCPU] = 100 * s.calmCores
-	s.figures[calmMemory] = (memory - nodes*s.emptyMemory) / 1e3 / float64(s.crowdSize)
+	s.figures[calmMemory] = memory
 	return errors.Join(err, unread)
 }
 
@@ -77,7 +79,12 @@ func (s *stormSite) measureRecovery(ctx context.Context) error {
 	var operator sync.WaitGroup
 	operator.Go(func() { ready, drain = s.timeDrain(ctx) })
 	used, err := measure.During(func() (err error) {
-		calm, err = timeCalm(ctx, s.crowdSize, s.readUnrest)
+		calm, err = timeCalm(ctx, s.crowdSize, func(ctx context.Context) (unrest, error) {
+			memory, unread := s.memoryPerHost()
+			s.figures[peakMemory] = max(s.figures[peakMemory], memory)
+			u, err := s.readUnrest(ctx)
+			return u, errors.Join(err, unread)
+		})
 		return err
 	}, s.nodeCPU)
 	usual := s.calmCores * float64(len(s.cluster.Nodes)) * time.Since(began).Seconds()
@@ -86,12 +93,29 @@ func (s *stormSite) measureRecovery(ctx context.Context) error {
 	s.figures[drainTime] = drain
 	s.figures[untilCalm] = calm
 	s.figures[stormCPU] = (used[0] - usual) * 1e3 / float64(s.crowdSize)
-	for _, node := range s.nodes {
-		_, peak, unread := node.Memory()
-		s.figures[peakMemory] += (peak - s.emptyMemory) / 1e3 / float64(s.crowdSize)
-		err = errors.Join(err, unread)
-	}
 	return err
+}
+
+// memoryPerHost is in kB.
+func (s *stormSite) memoryPerHost() (float64, error) {
+	memory, err := s.nodeMemory()
+	return (memory - float64(len(s.nodes))*s.emptyMemory) / 1e3 / float64(s.crowdSize), err
+}
+
+// nodeMemory leaves out the pages of the program's file, which the kernel drops and reads as it likes.
+func (s *stormSite) nodeMemory() (sum float64, _ error) {
+	for _, node := range s.nodes {
+		process, err := procfs.NewProc(node.PID())
+		if err != nil {
+			return 0, node.Explain(err)
+		}
+		status, err := process.NewStatus()
+		if err != nil {
+			return 0, node.Explain(err)
+		}
+		sum += float64(status.RssAnon)
+	}
+	return sum, nil
 }
 
 func (s *stormSite) nodeCPU() (sum float64, _ error) {

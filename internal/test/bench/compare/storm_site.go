@@ -113,7 +113,7 @@ func (s *stormSite) limitNodes(cores float64) (err error) {
 
 // startCrowd starts one agent at a time, and returns when all hosts have registered.
 func (s *stormSite) startCrowd(ctx context.Context) error {
-	memory, err := memoryOf(s.nodes...)
+	memory, err := s.nodeMemory()
 	if err != nil {
 		return err
 	}
