@@ -86,7 +86,7 @@ func registerServe(flags *pflag.FlagSet, c *node.Config) {
 		"URL[,URL] that leads to any one of the nodes, as a Kubernetes Service does; machines join at the first (default none)")
 	flags.StringSliceVar(&c.CORS, "cors", c.CORS, "origins allowed to read and write (CORS), such as https://ui.example, or * for all (default none)")
 	flags.BoolVar(&c.RenewalEvents, "renewal-events", c.RenewalEvents, "emit an event for each heartbeat, exactly as etcd does; each one wakes all watches")
-	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "serve all requests with Go's net/http; a host then costs more CPU time and memory")
+	flags.BoolVar(&c.NoFastPath, "no-fast-path", c.NoFastPath, "serve all requests with Go's net/http, which takes more CPU time and memory")
 	flags.Int64Var(&c.MaxBody, "max-body", c.MaxBody, "maximum request body size in bytes")
 	flags.BoolVar(&c.EtcdMetrics, "etcd-metrics", c.EtcdMetrics, "also export etcd's metric names, for etcd dashboards")
 	flags.StringVar(&c.DebugListen, "debug-listen", c.DebugListen, "HOST:PORT for profiles under /debug/pprof/ (default none)")
