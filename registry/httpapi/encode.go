@@ -90,8 +90,8 @@ func appendListing(b []byte, l registry.Listing, now time.Time, versions *regist
 	return appendTail(b, l.Node)
 }
 
-// shownAt returns the time as of which a read shows a node. A pause or an overload can extend a lease beyond its expiration. Its last second
-// is shown then, because an entry without a TTL looks permanent.
+// shownAt returns the time as of which a read shows a node. A pause or an overload can extend a lease beyond its expiration. Its last
+// second is shown then, because an entry without a TTL looks permanent.
 func shownAt(n *registry.Node, now time.Time) time.Time {
 	if !n.HasLease() || n.Expiration(now).After(now) {
 		return now

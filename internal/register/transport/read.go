@@ -24,7 +24,7 @@ func (t *Transport) read(r *request, req *http.Request) (*http.Response, error) 
 	}
 	done := make(chan result)
 	go func() {
-		resp, err := t.send(r, req.WithContext(ctx)) //nolint:bodyclose // The caller closes it, or discard does.
+		resp, err := t.send(r, req.WithContext(ctx))
 		select {
 		case done <- result{resp, err}:
 		case <-caller.Done():

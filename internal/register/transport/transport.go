@@ -135,7 +135,7 @@ func (t *Transport) begin(host string) *request {
 	return &request{endpoint: e, responsesBefore: e.responses}
 }
 
-// endLocked notes the end of a request. After a response, it gives up the handshakes that no request waits for, before a node works on them.
+// endLocked notes the end of a request. After a response, it gives up the handshakes that no request needs, before a node works on them.
 func (t *Transport) endLocked(r *request, resp *http.Response) {
 	r.end()
 	if resp == nil {

@@ -106,30 +106,29 @@ func (c *cluster) client(t *testing.T, hosts ...string) *client.Client {
 	return made
 }
 
-func inCluster(t *testing.T, test func(t *testing.T, c *cluster)) {
+func startCluster(t *testing.T) *cluster {
 	t.Helper()
 	pair := tlstest.NewCA(t, "ca").Issue(t, tlstest.Cert{})
 	cert, err := tls.X509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
-		network := gossiptest.NewNetwork(1)
-		start := func(address string) *node {
-			n := &node{address: address}
-			l := memnet.Listen(network.Transport(address))
-			conf := &tls.Config{SessionTicketsDisabled: true, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-				time.Sleep(time.Until(time.Unix(0, n.admitsAt.Load())))
-				return &cert, nil
-			}}
-			server := &http.Server{Handler: n, ConnState: n.count, ErrorLog: log.New(io.Discard, "", 0)}
-			go func() { _ = server.Serve(tls.NewListener(l, conf)) }()
-			t.Cleanup(func() { server.Close() })
-			return n
-		}
-		test(t, &cluster{a: start("127.0.0.1:1"), b: start("127.0.0.2:1"), c: start("127.0.0.3:1"), agent: network.Transport("127.0.0.4:1")})
-		time.Sleep(2 * time.Hour)
-	})
+	network := gossiptest.NewNetwork(1)
+	start := func(address string) *node {
+		n := &node{address: address}
+		l := memnet.Listen(network.Transport(address))
+		conf := &tls.Config{SessionTicketsDisabled: true, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			time.Sleep(time.Until(time.Unix(0, n.admitsAt.Load())))
+			return &cert, nil
+		}}
+		server := &http.Server{Handler: n, ConnState: n.count, ErrorLog: log.New(io.Discard, "", 0)}
+		go func() { _ = server.Serve(tls.NewListener(l, conf)) }()
+		t.Cleanup(func() { server.Close() })
+		return n
+	}
+	c := &cluster{a: start("127.0.0.1:1"), b: start("127.0.0.2:1"), c: start("127.0.0.3:1"), agent: network.Transport("127.0.0.4:1")}
+	t.Cleanup(func() { time.Sleep(2 * time.Hour) })
+	return c
 }
 
 // beat sends heartbeats for some entries during a time.
@@ -159,7 +158,8 @@ func set(t *testing.T, c *client.Client) time.Duration {
 
 func TestSlowHandshakesGetOneConnectionEach(t *testing.T) {
 	for _, entries := range []int{1, 20} {
-		inCluster(t, func(t *testing.T, c *cluster) {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCluster(t)
 			for _, n := range c.all() {
 				n.hang()
 			}
@@ -173,7 +173,8 @@ func TestSlowHandshakesGetOneConnectionEach(t *testing.T) {
 
 // The node that answers first gets the heartbeat, and the others do not work for nothing.
 func TestOtherHandshakesAreGivenUp(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
 		c.a.admitAfter(10 * time.Second)
 		c.b.admitAfter(10 * time.Second)
 		c.c.admitAfter(3 * time.Second)
@@ -189,7 +190,8 @@ func TestOtherHandshakesAreGivenUp(t *testing.T) {
 
 // The probes that the client sends and cancels meanwhile do not cost the connection either.
 func TestSlowResponsesGetOneConnection(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
 		for _, n := range c.all() {
 			n.latency.Store(int64(1200 * time.Millisecond))
 		}
@@ -202,7 +204,8 @@ func TestSlowResponsesGetOneConnection(t *testing.T) {
 
 func TestHangingNodeIsLeft(t *testing.T) {
 	for name, hosts := range map[string]string{"own URLs": "a b c", "a shared URL": "shared"} {
-		inCluster(t, func(t *testing.T, c *cluster) {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCluster(t)
 			if hosts == "shared" {
 				c.a.sharedAs = "a"
 				c.b.sharedAs = "b"
@@ -220,7 +223,8 @@ func TestHangingNodeIsLeft(t *testing.T) {
 }
 
 func TestOverloadedSharedURL(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
 		c.a.sharedAs = "a"
 		agent := c.client(t, "shared")
 		set(t, agent)
@@ -236,7 +240,8 @@ func TestOverloadedSharedURL(t *testing.T) {
 
 // One connection would take 20 seconds.
 func TestBurstGetsMoreConnections(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
 		c.a.latency.Store(int64(100 * time.Millisecond))
 		agent := c.client(t, "a", "b", "c")
 		var requests sync.WaitGroup
@@ -253,7 +258,8 @@ func TestBurstGetsMoreConnections(t *testing.T) {
 
 // A watch neither blocks the heartbeats nor takes their connection, on which the node hangs up.
 func TestWatchHasItsOwnConnection(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
 		agent := c.client(t, "a")
 		set(t, agent)
 		ctx, stop := context.WithCancel(t.Context())

@@ -144,7 +144,7 @@ func post(ctx context.Context, conf *tls.Config, endpoints []string, path string
 }
 
 // firstAnswer asks the nodes in turn. They may differ in what they know, so a refusal is the result only if no node accepts.
-func firstAnswer(ctx context.Context, endpoints []string, ask func(endpoint string, connect time.Duration) (*Answer, error)) (*Answer, error) {
+func firstAnswer(ctx context.Context, endpoints []string, ask func(url string, connect time.Duration) (*Answer, error)) (*Answer, error) {
 	var refusal error
 	var failures []error
 	for i, queue := 0, slices.Clone(endpoints); i < len(queue); i++ {

@@ -46,32 +46,32 @@ func (p *port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func inPort(t *testing.T, test func(t *testing.T, p *port)) {
+func startPort(t *testing.T) *port {
 	t.Helper()
 	pair := tlstest.NewCA(t, "ca").Issue(t, tlstest.Cert{})
 	cert, err := tls.X509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
-		network := gossiptest.NewNetwork(1)
-		p := &port{t: t, queue: &Queue{free: 1}, clients: network.Transport("127.0.0.2:1"), conns: make(chan *Conn, 1)}
-		server := &http.Server{Handler: p, ReadHeaderTimeout: 2 * time.Second, IdleTimeout: time.Hour, ErrorLog: log.New(io.Discard, "", 0)}
-		conf := &tls.Config{SessionTicketsDisabled: true}
-		conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return nil, hello.Conn.(*Conn).Admit(hello) }
-		conf.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-			p.mu.Lock()
-			p.computed = append(p.computed, hello.ServerName)
-			p.mu.Unlock()
-			time.Sleep(handshakeCost)
-			return &cert, nil
-		}
-		l := tls.NewListener(p.queue.Listen(server, memnet.Listen(network.Transport(address))), conf)
-		go func() { _ = server.Serve(l) }()
-		test(t, p)
+	network := gossiptest.NewNetwork(1)
+	p := &port{t: t, queue: &Queue{free: 1}, clients: network.Transport("127.0.0.2:1"), conns: make(chan *Conn, 1)}
+	server := &http.Server{Handler: p, ReadHeaderTimeout: 2 * time.Second, IdleTimeout: time.Hour, ErrorLog: log.New(io.Discard, "", 0)}
+	conf := &tls.Config{SessionTicketsDisabled: true}
+	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return nil, hello.Conn.(*Conn).Admit(hello) }
+	conf.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		p.mu.Lock()
+		p.computed = append(p.computed, hello.ServerName)
+		p.mu.Unlock()
+		time.Sleep(handshakeCost)
+		return &cert, nil
+	}
+	l := tls.NewListener(p.queue.Listen(server, memnet.Listen(network.Transport(address))), conf)
+	go func() { _ = server.Serve(l) }()
+	t.Cleanup(func() {
 		time.Sleep(time.Minute)
 		_ = server.Close()
 	})
+	return p
 }
 
 // A visitor is a client with one connection.
@@ -122,7 +122,8 @@ func (p *port) wantComputed(names ...string) {
 }
 
 func TestOrder(t *testing.T) {
-	inPort(t, func(_ *testing.T, p *port) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPort(t)
 		for _, name := range []string{"first", "curl1", "curl2", "agent1", "agent2", "agent3", "agent4"} {
 			p.connect(name)
 		}
@@ -131,7 +132,8 @@ func TestOrder(t *testing.T) {
 }
 
 func TestClientThatHasLeftCostsNothing(t *testing.T) {
-	inPort(t, func(t *testing.T, p *port) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPort(t)
 		p.connect("first")
 		p.connect("patient")
 		p.connect("impatient").NetConn().Close()
@@ -145,9 +147,12 @@ func TestClientThatHasLeftCostsNothing(t *testing.T) {
 
 // The wait is longer than the server's own time-out for a handshake.
 func TestLongQueue(t *testing.T) {
-	inPort(t, func(t *testing.T, p *port) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPort(t)
 		established := p.connect("established")
-		<-established.handshake
+		if err := <-established.handshake; err != nil {
+			t.Fatal(err)
+		}
 		var all []*visitor
 		for range 50 {
 			all = append(all, p.connect("agent"))
@@ -172,7 +177,8 @@ func TestLongQueue(t *testing.T) {
 }
 
 func TestWaitIsBounded(t *testing.T) {
-	inPort(t, func(t *testing.T, p *port) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPort(t)
 		p.queue.free = 0
 		began := time.Now()
 		err := <-p.connect("agent").handshake
@@ -184,7 +190,8 @@ func TestWaitIsBounded(t *testing.T) {
 
 // A client that stops in the middle of its handshake holds no turn.
 func TestStalledClient(t *testing.T) {
-	inPort(t, func(t *testing.T, p *port) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPort(t)
 		stalled := tls.Client(deaf{p.dial(), t.Context().Done()}, &tls.Config{ServerName: "stalled"})
 		go func() { _ = stalled.HandshakeContext(t.Context()) }()
 		synctest.Wait()
@@ -205,9 +212,12 @@ func (d deaf) Read([]byte) (int, error) {
 
 func TestHangUp(t *testing.T) {
 	for name, after := range map[string]time.Duration{"during a request": 0, "when idle": time.Minute} {
-		inPort(t, func(t *testing.T, p *port) {
+		synctest.Test(t, func(t *testing.T) {
+			p := startPort(t)
 			v := p.connect("agent")
-			<-v.handshake
+			if err := <-v.handshake; err != nil {
+				t.Fatal(err)
+			}
 			go func() {
 				c := <-p.conns
 				time.Sleep(after)

@@ -71,7 +71,8 @@ func echo(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "root")
 		return
 	}
-	fmt.Fprintf(w, "%s %s %q %q %d %v %v %v ", r.Method, r.RequestURI, r.Host, r.Header, r.ContentLength, r.TransferEncoding, r.Close, r.TLS != nil)
+	fmt.Fprintf(w, "%s %s %q %q %d ", r.Method, r.RequestURI, r.Host, r.Header, r.ContentLength)
+	fmt.Fprintf(w, "%v %v %v ", r.TransferEncoding, r.Close, r.TLS != nil)
 	if r.TLS != nil {
 		fmt.Fprintf(w, "%s %x ", r.TLS.NegotiatedProtocol, r.TLS.PeerCertificates[0].SerialNumber)
 	}

@@ -81,7 +81,7 @@ func (n *Node) followQuestions(ctx context.Context, watch *registry.Watch) {
 		if err != nil {
 			return
 		}
-		message := notice.Event.Node
+		message := notice.Node
 		if n.quiet.end(registry.Key(strings.TrimPrefix(string(message.Key), dirs.Checks))) {
 			n.acknowledge(message)
 		}

@@ -4,13 +4,12 @@ package e2e
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/prometheus/procfs"
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
@@ -41,7 +40,7 @@ func TestAgentHoldsOneConnection(t *testing.T) {
 				})
 			})
 			lbtest.Eventually(t, 10*time.Second, "the agent holds one connection", func() bool {
-				return len(connectionsToNodes(t, s, h.Agent.PID())) == 1
+				return connectionsToNodes(t, s, h.Agent.PID()) == 1
 			})
 			for _, service := range services {
 				awaitNewCheck(t, s, s.Prefix(service)+"/fe1")
@@ -62,24 +61,18 @@ func awaitNewCheck(t *testing.T, s *site, entry string) {
 	})
 }
 
-// connectionsToNodes returns the sockets of a process that lead to a node's client port.
-func connectionsToNodes(t *testing.T, s *site, pid int) procfs.NetTCP {
+// connectionsToNodes counts the sockets of a process that lead to a node's client port.
+func connectionsToNodes(t *testing.T, s *site, pid int) (n int) {
 	t.Helper()
-	fs, err := procfs.NewDefaultFS()
+	sockets, err := exec.CommandContext(t.Context(), "ss", "-tnpH", "state", "established").Output()
 	must(t, err)
-	process, err := fs.Proc(pid)
-	must(t, err)
-	files, errFiles := process.FileDescriptorTargets()
-	sockets, errSockets := fs.NetTCP()
-	must(t, errFiles, errSockets)
-	var found procfs.NetTCP
-	for _, socket := range sockets {
-		isOwn := slices.Contains(files, fmt.Sprintf("socket:[%d]", socket.Inode))
-		if isOwn && slices.Contains(s.Endpoints(), fmt.Sprintf("https://%s:%d", socket.RemAddr, socket.RemPort)) {
-			found = append(found, socket)
+	for line := range strings.Lines(string(sockets)) {
+		peer := strings.Fields(line)[3]
+		if strings.Contains(line, fmt.Sprintf("pid=%d,", pid)) && slices.Contains(s.Endpoints(), "https://"+peer) {
+			n++
 		}
 	}
-	return found
+	return n
 }
 
 // An agent that is slow to come back, as in an overload, is still an agent. A wait must not take its entry's word instead.
@@ -91,7 +84,7 @@ func TestWaitKnowsOfWokenAgent(t *testing.T) {
 	must(t, h.Agent.Start())
 	lbtest.Eventually(t, 10*time.Second, "the entry is registered, and the agent holds one connection", func() bool {
 		_, err := s.Client.Get(t.Context(), h.Key, client.GetOptions{})
-		return err == nil && len(connectionsToNodes(t, s, h.Agent.PID())) == 1
+		return err == nil && connectionsToNodes(t, s, h.Agent.PID()) == 1
 	})
 	source := snapshot.Source{Client: s.Client}
 	checks := wait.NewChecks(source, 2*time.Second) // It would trust the entry after a second.

@@ -152,6 +152,7 @@ var groups = []struct {
 	{httpsMutants, httpsTests},
 	{outlierMutants, outlierTests},
 	{evidenceMutants, evidenceTests},
+	{stormMutants, stormTests},
 }
 
 func main() {

@@ -21,7 +21,7 @@ var joinMutants = []mutant{
 	{"join: a shutdown keeps the name", "internal/security/enroll/handler.go", "if req.IsLast {", "if false {"},
 	{"check-in: a connection shows the previous certificate", "internal/security/enroll/link.go", "!shows(info.Conn, cert)", "false"},
 	{"check-in: an expired certificate is renewed", "internal/security/enroll/renewer.go", " || pki.IsDue(cert, time.Now())", ""},
-	{"check-in: other networks get none", "internal/security/enroll/renewer.go", "!seeSameAddress(ctx, node, order[0])", "false"},
+	{"check-in: other networks get none", "internal/security/enroll/renewer.go", "seeSameAddress(ctx, node, order[0])", "true"},
 	{"join: a revoked host's container is held", "internal/security/enroll/revoked.go", "add(path.Join(balancers[i].Prefix, name))", "_ = name"},
 	{"join: a failing service takes an entry over", "internal/register/agent/takeover.go", "return errKeepsEntry", "return nil"},
 	{"join: a new check gets only the redirect", "internal/cli/bootstrap/host.go", "isNew && present == nil", "false"},
