@@ -59,7 +59,11 @@ func (s *stormSite) readUnrest(ctx context.Context) (u unrest, err error) {
 	u.recovered = s.countLogged("heartbeat recovered")
 	u.failed = s.countLogged("heartbeat failed")
 	u.opened, err = s.openedConnections(ctx)
-	filter := "dport = :" + strings.Join(append(s.nodePorts(), sharedPort), " or dport = :")
+	dialed := s.nodePorts()
+	if s.sharedURL != "" {
+		dialed = append(dialed, portOf(s.sharedURL))
+	}
+	filter := "dport = :" + strings.Join(dialed, " or dport = :")
 	sockets, unread := exec.CommandContext(ctx, "ss", "-tinHO", "state", "established", "state", "syn-sent", filter).Output()
 	for line := range bytes.Lines(sockets) {
 		if !bytes.Contains(line, []byte("bytes_received:")) && sentLongAgo.Match(line) {
@@ -80,10 +84,12 @@ func (s *stormSite) countLogged(message string) (n int) {
 
 func (s *stormSite) nodePorts() (all []string) {
 	for _, url := range s.cluster.Endpoints() {
-		all = append(all, url[strings.LastIndex(url, ":")+1:])
+		all = append(all, portOf(url))
 	}
 	return all
 }
+
+func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 
 // countConnections has the kernel count the SYN-ACKs of the nodes. Its own counters would include the health checks.
 func (s *stormSite) countConnections(ctx context.Context) error {

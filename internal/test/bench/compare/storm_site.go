@@ -18,18 +18,13 @@ import (
 // entriesPerAgent is how many hosts of the crowd one "registry register" runs. Each has its own certificate, and so its own connections.
 const entriesPerAgent = 100
 
-const (
-	sharedPort = "1401"
-	sharedURL  = "https://127.0.0.1:" + sharedPort
-)
-
 // A stormSite has a load balancer with its pool of hosts, and a crowd. Each node has a cgroup, and the crowd's agents share a fourth.
 type stormSite struct {
 	rollcall
 	agentProgram string // of the crowd
 	cgroups      []cgroup
 	agentLogs    []string
-	isShared     bool
+	sharedURL    string  // empty unless the crowd uses one
 	emptyMemory  float64 // of a node before the crowd comes, in bytes
 	calmCores    float64 // of a node
 	figures      measure.Turn
@@ -54,8 +49,12 @@ func (s *stormSite) play(ctx context.Context, dir string, event stormEvent) (err
 	if err := s.site.start(ctx, dir, kind{of: func(*site) system { return &s.rollcall }}); err != nil {
 		return err
 	}
-	s.isShared = event.isShared
-	for _, step := range []func(context.Context) error{s.share, s.confine, s.countConnections, s.settle, s.startCrowd, s.measureCalm} {
+	if event.isShared {
+		if err := s.share(ctx); err != nil {
+			return err
+		}
+	}
+	for _, step := range []func(context.Context) error{s.confine, s.countConnections, s.settle, s.startCrowd, s.measureCalm} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -63,19 +62,21 @@ func (s *stormSite) play(ctx context.Context, dir string, event stormEvent) (err
 	return s.measureStorm(ctx, event)
 }
 
-// share makes sharedPort lead to a random node, as kube-proxy does, if the event needs that.
+// share makes a new URL lead to a random node, as kube-proxy does.
 func (s *stormSite) share(ctx context.Context) error {
-	if !s.isShared {
-		return nil
+	address, err := ports.FreeAddr(ctx)
+	if err != nil {
+		return err
 	}
+	s.sharedURL = "https://" + address
 	var targets []string
 	for i, port := range s.nodePorts() {
 		targets = append(targets, fmt.Sprint(i, " : ", port))
 	}
-	err := runNft(ctx, "add table ip shared; flush table ip shared; add chain ip shared out { type nat hook output priority -100; }; "+
-		"add rule ip shared out tcp dport "+sharedPort+" redirect to : numgen random mod 3 map { "+strings.Join(targets, ", ")+" }")
+	err = runNft(ctx, "add table ip shared; flush table ip shared; add chain ip shared out { type nat hook output priority -100; }; "+
+		"add rule ip shared out tcp dport "+portOf(address)+" redirect to : numgen random mod 3 map { "+strings.Join(targets, ", ")+" }")
 	for _, node := range s.nodes {
-		node.Args = append(node.Args, "--shared-url", sharedURL)
+		node.Args = append(node.Args, "--shared-url", s.sharedURL)
 	}
 	err = errors.Join(err, s.restart(ctx))
 	for _, node := range s.cluster.Nodes {
@@ -155,8 +156,8 @@ func (s *stormSite) addEntry(ctx context.Context, dir string, i int) error {
 	if i/len(all)%2 == 1 { // The hosts of a dead node spread over both others.
 		slices.Reverse(endpoints[1:])
 	}
-	if s.isShared {
-		endpoints = []string{sharedURL}
+	if s.sharedURL != "" {
+		endpoints = []string{s.sharedURL}
 	}
 	files, err := s.enrollHost(ctx, name, service, endpoints)
 	if err != nil {
