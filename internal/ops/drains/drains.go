@@ -30,6 +30,8 @@ type Operator struct {
 	Progress io.Writer
 	// Done is called for each key or machine that was drained or undrained.
 	Done func(Result) error
+
+	listed map[target][]string // the entries of machines; nil unless the operator is [Operator.remembering]
 }
 
 // A Result is what has become of one key or machine.
@@ -68,7 +70,8 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 	if err := o.CheckNotMachine(ctx, path.Clean("/"+name)); err != nil {
 		return err
 	}
-	targets, err := o.targets(ctx, name)
+	before := o.remembering()
+	targets, err := before.targets(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -76,7 +79,7 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 		return fmt.Errorf("no host has the address %s; nothing was drained", name)
 	}
 	for _, t := range targets {
-		if err := o.checkRegistered(ctx, t, opts.Wait > 0); err != nil {
+		if err := before.checkRegistered(ctx, t, opts.Wait > 0); err != nil {
 			return err
 		}
 	}
@@ -89,7 +92,7 @@ func (o *Operator) Drain(ctx context.Context, name string, opts DrainOptions) er
 	if opts.Mark.By = o.Name; opts.MinHealthy > 0 {
 		return (&turn{Operator: o, targets: targets, opts: opts}).run(ctx)
 	}
-	o.warnIfLast(ctx, targets)
+	before.warnIfLast(ctx, targets)
 	var written []*client.Response
 	for _, t := range targets {
 		resp, err := Add(ctx, o.Source, string(t), opts.Mark, opts.For)

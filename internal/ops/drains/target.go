@@ -143,7 +143,22 @@ func (o *Operator) entries(ctx context.Context, t target) ([]string, error) {
 	if !t.isMachine() {
 		return []string{string(t)}, nil
 	}
-	return o.machines().Keys(ctx, string(t[1:]))
+	if keys, isListed := o.listed[t]; isListed {
+		return keys, nil
+	}
+	keys, err := o.machines().Keys(ctx, string(t[1:]))
+	if err == nil && o.listed != nil {
+		o.listed[t] = keys
+	}
+	return keys, err
+}
+
+// remembering returns an operator that looks for a machine's entries only once, because that lists the whole registry. A wait must not
+// use it: the machine may have got another entry.
+func (o *Operator) remembering() *Operator {
+	other := *o
+	other.listed = map[target][]string{}
+	return &other
 }
 
 // readEntry returns the value of a host's entry. It fails for a directory: each host has a decision of its own.
