@@ -8,9 +8,11 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -234,5 +236,30 @@ func TestHangUp(t *testing.T) {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
 		})
+	}
+}
+
+// On one core no two handshakes overlap. The others must still get into the queue, and not wait unseen for the core, the oldest first.
+func TestQueueFormsOnOneCore(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	const clients = 100
+	q := NewQueue()
+	var most atomic.Int64
+	var all sync.WaitGroup
+	for range clients {
+		all.Go(func() {
+			near, far := net.Pipe()
+			defer near.Close()
+			c := &Conn{Conn: far, queue: q}
+			defer c.Close()
+			if err := c.Admit(&tls.ClientHelloInfo{}); err != nil {
+				t.Error(err)
+			}
+			most.Store(max(most.Load(), int64(q.Waiting())))
+		})
+	}
+	all.Wait()
+	if most.Load() < clients/2 {
+		t.Errorf("at most %d of %d clients were in the queue", most.Load(), clients)
 	}
 }

@@ -103,12 +103,9 @@ func (q *Queue) leave(c *Conn) {
 	q.others.Remove(c.place)
 }
 
-// endTurn passes a turn on after other work has run.
+// endTurn passes a turn on after other work has run, even if nobody is in the queue. Handshakes that have not reached it are such work.
+// If each found a free turn, they would wait unseen for a core, the oldest first.
 func (q *Queue) endTurn() {
-	if q.Waiting() == 0 {
-		q.passTurn()
-		return
-	}
 	go func() {
 		giveWay()
 		q.passTurn()

@@ -7,6 +7,8 @@ var stormMutants = []mutant{
 	{"storm: others starve the agents", "internal/server/admission/queue.go", " || waiting == q.served && q.agents.Len() > 0", ""},
 	{"storm: a slow client keeps its turn", "internal/server/admission/conn.go",
 		"	c.endTurn()\n	return c.Conn.Write(b)", "	return c.Conn.Write(b)"},
+	{"storm: an empty queue stays empty", "internal/server/admission/queue.go",
+		"	go func() {\n", "	if q.Waiting() == 0 {\n		q.passTurn()\n		return\n	}\n	go func() {\n"},
 	{"storm: handshakes take no turns", "internal/security/tlsfiles/keeper.go", "return c.Admit(hello)", "_ = c"},
 	{"storm: the store hears of no overload", "internal/server/node/node.go", "	o.IsOverloaded = n.handshakes.IsOverloaded\n", ""},
 	{"storm: leases stand still", "registry/upkeep.go", "passed - passed/overloadSlowdown", "passed"},
