@@ -25,6 +25,7 @@ import (
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
 	"rollcall/internal/security/tlsfiles"
+	"rollcall/internal/server/admission"
 	"rollcall/internal/server/problems"
 	"rollcall/internal/test/testenv"
 	"rollcall/lbsync"
@@ -59,6 +60,7 @@ func everything(t *testing.T) *prometheus.Registry {
 		NewLimitsCollector(registry.New(registry.Options{}).Stats, httpapi.NewClientLimits(httpapi.ClientLimitOptions{}).Stats),
 		NewGossipCollector(gossipStats),
 		NewTLSCollector(func() tlsfiles.Stats { return tlsfiles.Stats{} }),
+		admission.NewQueue().Collector(),
 		NewAccessCollector(func() access.Stats { return access.Stats{KeysEnd: map[string]time.Time{"aws": {}}} }),
 		NewLogCollector(func() uint64 { return 0 }),
 		NewAuditCollector(func() uint64 { return 0 }),
