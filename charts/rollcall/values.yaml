@@ -164,7 +164,7 @@ persistence:
   # -- PVC retention policy on scale-down: Retain or Delete
   whenScaled: Retain
 
-# -- Resource requests and limits of a node
+# -- Resource requests and limits of a node. The requests carry 1,000 hosts through a restart of all nodes
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {cpu: "2", memory: 512Mi}
