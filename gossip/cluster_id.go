@@ -53,7 +53,7 @@ func (n *Node) followClusterID(now time.Time) {
 	case k.shownClusterID() != 0 || n.Ready() != nil:
 	case n.cfg.ClusterID != "":
 		n.takeClusterID(hashOf(n.cfg.ClusterID))
-	case now.Sub(n.ready.lastJoin()) >= clusterIDAfter && n.knowsCluster(live):
+	case now.Sub(n.ready.lastChange()) >= clusterIDAfter && n.knowsCluster(live):
 		lowest := n.author
 		for _, row := range live {
 			lowest = min(lowest, row.Author)

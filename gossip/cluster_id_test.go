@@ -100,6 +100,26 @@ func TestOneClusterID(t *testing.T) {
 	}
 }
 
+// The first node stops while the cluster makes its id, which is that node's author. The others must not choose two different ones.
+func TestNodeStopsWhileIDIsMade(t *testing.T) {
+	for stopAt := 2 * time.Second; stopAt < 4*time.Second; stopAt += 20 * time.Millisecond {
+		t.Run(stopAt.String(), func(t *testing.T) {
+			inBubble(t, func(c *cluster) {
+				dir := t.TempDir()
+				nodes := c.startAll(3, func(cfg *Config) { cfg.PeersFile = filepath.Join(dir, cfg.Name) })
+				time.Sleep(stopAt)
+				c.net.SetFaults(gossiptest.Faults{MinDelay: 50 * time.Millisecond, MaxDelay: 200 * time.Millisecond})
+				nodes[0].stop()
+				idOf := func(i int) uint64 { return nodes[i].joiner.peersFile.shownClusterID() }
+				c.until(time.Minute, "the others have an id", func() bool { return idOf(1) != 0 && idOf(2) != 0 })
+				if idOf(1) != idOf(2) {
+					t.Errorf("the ids are %d and %d", idOf(1), idOf(2))
+				}
+			})
+		})
+	}
+}
+
 // A given id works without a disk, and every part of a cluster that starts during a partition has the same.
 func TestGivenClusterID(t *testing.T) {
 	inBubble(t, func(c *cluster) {

@@ -15,6 +15,8 @@ type readiness struct {
 	err        error     // what is missing, nil when the node is ready
 	began      time.Time // when Run started
 	joined     time.Time // when the latest peer joined
+	changed    time.Time // when the latest peer joined or went, or Run started
+	peers      int
 	aloneSince time.Time // since when there is no peer, zero if there is one
 }
 
@@ -38,6 +40,7 @@ func (r *readiness) start(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.began, r.aloneSince = now, now
+	r.changed = now
 	r.err = errors.New("no peer found yet")
 }
 
@@ -48,6 +51,10 @@ func (r *readiness) setPeers(now time.Time, all, fresh int) {
 	if fresh > 0 {
 		r.joined = now
 	}
+	if fresh > 0 || all != r.peers {
+		r.changed = now
+	}
+	r.peers = all
 	switch {
 	case all > 0:
 		r.aloneSince = time.Time{}
@@ -122,14 +129,11 @@ func (n *Node) becomeReady(why string) {
 	}
 }
 
-// lastJoin returns when the latest peer joined, or when Run started if that was later.
-func (r *readiness) lastJoin() time.Time {
+// lastChange returns since when the peers have been the same.
+func (r *readiness) lastChange() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.joined.After(r.began) {
-		return r.joined
-	}
-	return r.began
+	return r.changed
 }
 
 // since returns when Run started.
