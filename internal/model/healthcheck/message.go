@@ -8,9 +8,9 @@ import (
 	"rollcall/internal/model/dirs"
 )
 
-// An entry that is up may describe the previous release, so a wait asks the agent for a new check. Both write the same key.
-// Each answer covers all recent questions, and a wait that misses its own in an answer asks again. So it does not matter whose
-// write wins. The entry itself does not change, because other programs read it.
+// An entry that is up may describe the previous release, so a wait asks the agent for a new check. Both write the same key. Each answer
+// covers all recent questions, and a wait that misses its own in an answer asks again. So it does not matter whose write wins. The entry
+// itself does not change, because other programs read it.
 
 const (
 	// TTL is how long a message lasts. Nobody deletes one.

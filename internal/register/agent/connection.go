@@ -19,14 +19,15 @@ type connection struct {
 // nodes in the same way.
 func (h *Host) connection(s *Settings) (connection, error) {
 	nodes := s.Endpoints
-	if _, joined := enroll.Joined(s.TLS.Cert); joined { // The join of each service writes them in a random order.
+	_, hasJoined := enroll.Joined(s.TLS.Cert)
+	if hasJoined { // The join of each service writes them in a random order.
 		nodes = slices.Sorted(slices.Values(nodes))
 	}
 	way := fmt.Sprint(nodes, s.TLS, s.TokenFile, s.TTL)
 	if c, exists := h.clients[way]; exists {
 		return c, nil
 	}
-	c, err := h.newConnection(s)
+	c, err := h.newConnection(s, hasJoined)
 	if err == nil {
 		if h.clients == nil {
 			h.clients = map[string]connection{}
@@ -36,7 +37,7 @@ func (h *Host) connection(s *Settings) (connection, error) {
 	return c, err
 }
 
-func (h *Host) newConnection(s *Settings) (connection, error) {
+func (h *Host) newConnection(s *Settings, hasJoined bool) (connection, error) {
 	conf, err := s.TLS.Config()
 	if err != nil {
 		return connection{}, err
@@ -58,7 +59,7 @@ func (h *Host) newConnection(s *Settings) (connection, error) {
 		return connection{}, err
 	}
 	requests.OnClose = c.ConnectionClosed
-	if _, joined := enroll.Joined(s.TLS.Cert); !joined {
+	if !hasJoined {
 		return connection{client: c}, nil
 	}
 	return connection{client: c, link: enroll.NewLink(c, requests, s.TLS.Cert)}, nil

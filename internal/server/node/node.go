@@ -364,8 +364,8 @@ func (n *Node) listen(server *http.Server) net.Listener {
 	return fastpath.Listen(server, l, isForFastPath)
 }
 
-// isForFastPath reports whether a request is answered at once. That includes all that an agent regularly sends, because one other request
-// takes its connection off the fast path.
+// isForFastPath reports whether a request is answered without waiting. That includes all that an agent regularly sends, because one other
+// request takes its connection off the fast path.
 func isForFastPath(r *http.Request) bool {
 	if r.Method == http.MethodPost {
 		return r.URL.Path == enroll.CheckInPath

@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/procfs"
-
 	"rollcall/internal/test/bench/measure"
 	"rollcall/registry/client"
 )
@@ -102,18 +100,14 @@ func (s *stormSite) memoryPerHost() (float64, error) {
 	return (memory - float64(len(s.nodes))*s.emptyMemory) / 1e3 / float64(s.crowdSize), err
 }
 
-// nodeMemory leaves out the pages of the program's file, which the kernel drops and reads as it likes.
+// nodeMemory is the sum for all nodes.
 func (s *stormSite) nodeMemory() (sum float64, _ error) {
 	for _, node := range s.nodes {
-		process, err := procfs.NewProc(node.PID())
+		memory, err := node.AnonymousMemory()
 		if err != nil {
 			return 0, node.Explain(err)
 		}
-		status, err := process.NewStatus()
-		if err != nil {
-			return 0, node.Explain(err)
-		}
-		sum += float64(status.RssAnon)
+		sum += memory
 	}
 	return sum, nil
 }

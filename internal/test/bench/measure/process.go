@@ -102,12 +102,22 @@ func (p *Process) ChildrenCPU() (float64, error) {
 
 // Memory is what the process holds of the machine's memory, in bytes: now, and at the most since its start.
 func (p *Process) Memory() (now, most float64, err error) {
+	status, err := p.status()
+	return float64(status.VmRSS), float64(status.VmHWM), err
+}
+
+// AnonymousMemory leaves out the pages of the program's file, which the kernel drops and reads as it likes. It is in bytes.
+func (p *Process) AnonymousMemory() (float64, error) {
+	status, err := p.status()
+	return float64(status.RssAnon), err
+}
+
+func (p *Process) status() (procfs.ProcStatus, error) {
 	proc, err := procfs.NewProc(p.PID())
 	if err != nil {
-		return 0, 0, err
+		return procfs.ProcStatus{}, err
 	}
-	status, err := proc.NewStatus()
-	return float64(status.VmRSS), float64(status.VmHWM), err
+	return proc.NewStatus()
 }
 
 // PrivateMemory is what the process has for itself, in bytes: without the code that other processes share.
