@@ -68,7 +68,7 @@ func Differences() []Difference {
 		},
 		{
 			"expiry-prompt", "An entry may outlive its TTL by half a second.",
-			"It expires within milliseconds.",
+			"It expires within milliseconds, unless the node is [overloaded](limits.md#overload).",
 			"A dead host must leave the load balancer on time.",
 		},
 		{
