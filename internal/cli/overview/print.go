@@ -10,15 +10,17 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
 )
 
-// These limits keep the status within the 24 lines of a terminal.
+// These limits keep the status within the 24 lines of a terminal. Only the names of many unwell services or routes exceed them.
 const (
 	screenLines = 23 // One is for the prompt.
 	maxProblems = 5
+	maxRelated  = 2
 	maxNames    = 4
 
 	maxProblemsWithRoutes = 3
@@ -78,11 +80,14 @@ func (t *tally) String() string {
 }
 
 // A screen prints a status.
-type screen struct{ *status.Status }
+type screen struct {
+	*status.Status
+	incidents []status.Incident
+}
 
 // PrintStatus prints the status on one screen: totals, the worst routes and services, and the worst problems. With all it leaves nothing out.
 func PrintStatus(w io.Writer, verdict *status.Status, all bool) error {
-	s := screen{verdict}
+	s := screen{verdict, verdict.Incidents()}
 	var head, routes, services, problems strings.Builder
 	if err := text.PrintTable(&head, s.totals()); err != nil {
 		return err
@@ -174,7 +179,7 @@ func (s screen) headline() string {
 	line := string(s.Health)
 	switch {
 	case len(s.Problems) > 0:
-		line += ", " + text.Count(len(s.Problems), "problem")
+		line += ", " + status.CountIncidents(s.incidents)
 	case len(s.Services) == 0:
 		line += ", but no host is registered yet; see docs/quickstart.md"
 	case len(s.Balancers) == 0:
@@ -202,35 +207,97 @@ func (s screen) printServices(w io.Writer, room int) error {
 	}
 	sorted := slices.Clone(s.Services)
 	slices.SortStableFunc(sorted, func(a, b *status.Service) int { return rank(b) - rank(a) })
-	shown := sorted[:min(room, len(sorted))]
+	shown := fitting(len(sorted), room)
 	fmt.Fprintln(w)
-	err := PrintServices(w, shown)
-	if more := len(sorted) - len(shown); more > 0 {
-		fmt.Fprintf(w, "... and %d more; run \"registry services\"\n", more)
+	err := PrintServices(w, sorted[:shown])
+	var rest leftOut
+	for _, one := range sorted[shown:] {
+		rest.add(dirs.ServiceName(one.Prefix), one.Health)
 	}
+	rest.print(w, sorted[0].Health == sorted[len(sorted)-1].Health, "registry services")
 	return err
 }
 
+// fitting returns how many rows of a table are shown. The line about those left out has room for one more.
+func fitting(rows, room int) int {
+	if rows <= room+1 {
+		return rows
+	}
+	return max(room, 0)
+}
+
+// leftOut are the rows that a table has no room for, the worst first.
+type leftOut struct {
+	well   int
+	unwell []status.Health
+	names  map[status.Health][]string
+}
+
+func (l *leftOut) add(name string, health status.Health) {
+	if health.IsWell() {
+		l.well++
+		return
+	}
+	if l.names == nil {
+		l.names = map[status.Health][]string{}
+	}
+	if l.names[health] == nil {
+		l.unwell = append(l.unwell, health)
+	}
+	l.names[health] = append(l.names[health], name)
+}
+
+// print names each that is not well, unless the whole table has the same health.
+func (l *leftOut) print(w io.Writer, isUniform bool, command string) {
+	for _, health := range l.unwell {
+		names := l.names[health]
+		if isUniform {
+			fmt.Fprintf(w, "... and %d more, all %s; run %q\n", len(names), health, command)
+		} else {
+			fmt.Fprintf(w, "... also %s: %s\n", health, text.Printable(strings.Join(names, ", ")))
+		}
+	}
+	if l.well > 0 {
+		fmt.Fprintf(w, "... and %d more without problems; run %q\n", l.well, command)
+	}
+}
+
 func (s screen) printProblems(w io.Writer, all bool) {
-	shown := s.Problems
+	shown := s.incidents
 	if !all {
 		most := maxProblems
 		if len(s.Routes) > 0 {
 			most = maxProblemsWithRoutes
 		}
-		shown = shown[:min(most, len(shown))]
+		shown = shown[:fitting(len(shown), most)]
 	}
 	if len(shown) > 0 {
 		fmt.Fprintln(w)
 	}
-	for _, p := range shown {
-		label := strings.ToUpper(string(p.Severity))
-		if p.Severity == status.NoBalancer {
-			label = "NOTICE"
+	for i := range shown {
+		printIncident(w, &shown[i], all)
+	}
+	if rest := s.incidents[len(shown):]; len(rest) > 0 {
+		fmt.Fprintf(w, "... and %s; run \"registry status --all\"\n", status.CountIncidents(rest))
+	}
+}
+
+// printIncident prints a problem, the related ones, and the remedy. With all, each cause has its own remedy too.
+func printIncident(w io.Writer, incident *status.Incident, all bool) {
+	line := func(label, what string) { fmt.Fprintf(w, "%9s %s\n", label, text.Printable(what)) }
+	line(fmt.Sprintf("%-9s", strings.ToUpper(incident.Label())), incident.Text)
+	related := incident.Related
+	if !all {
+		related = related[:fitting(len(related), maxRelated)]
+	}
+	for _, other := range related {
+		line(other.Role+":", other.Text)
+		if all && other.Advice() != incident.Advice() {
+			line("", "-> "+other.Advice())
 		}
-		fmt.Fprintf(w, "%-9s %s\n%9s %s\n", label, text.Printable(p.Text), "->", text.Printable(p.Action))
 	}
-	if more := len(s.Problems) - len(shown); more > 0 {
-		fmt.Fprintf(w, "... and %d more; run \"registry status --all\"\n", more)
+	if more := len(incident.Related) - len(related); more > 0 {
+		line("also:", fmt.Sprintf(`%d more with the same cause; run "registry status --all"`, more))
 	}
+	line("->", incident.Remedy())
 }

@@ -3,6 +3,7 @@ package overview
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -34,26 +35,29 @@ func routeRows(r status.Route) (rows [][]string) {
 	return rows
 }
 
-// printRoutes prints the first routes that fit into so many rows.
+// printRoutes prints the first routes that fit into so many rows, and one at least.
 func (s screen) printRoutes(w io.Writer, room int) error {
 	var rows [][]string
 	shown := 0
 	for ; shown < len(s.Routes); shown++ {
 		next := routeRows(s.Routes[shown])
-		if len(rows)+len(next) > room {
+		if shown > 0 && len(rows)+len(next) > room {
 			break
 		}
 		rows = append(rows, next...)
 	}
-	if shown == 0 {
+	if len(s.Routes) == 0 {
 		return nil
 	}
 	fmt.Fprintln(w)
 	header := []string{"ROUTE", "HEALTH", "SERVICE", "SHARE", "HEALTHY HOSTS", "SERVICE REQUESTS", "SERVICE ERRORS", "NOTE"}
 	err := text.PrintTable(w, append([][]string{header}, rows...))
-	if more := len(s.Routes) - shown; more > 0 {
-		fmt.Fprintf(w, "... and %d more; run \"registry status --all\"\n", more)
+	var rest leftOut
+	for _, r := range s.Routes[shown:] {
+		rest.add(string(r.Name), r.Health)
 	}
+	isUniform := !slices.ContainsFunc(s.Routes, func(r status.Route) bool { return r.Health != s.Routes[0].Health })
+	rest.print(w, isUniform, "registry status --all")
 	return err
 }
 

@@ -53,12 +53,14 @@ func (s *Status) addNode(n *Node) {
 	case !n.MissingSince.IsZero():
 		n.State = "missing"
 		if s.snap.At.Sub(n.MissingSince) < reports.AbsenceTTL && !s.isRevoked(pki.Node, n.Name) {
-			add(Degraded, " is missing since "+text.Clock(n.MissingSince, s.snap.At)+" UTC",
-				`Start it. If it is retired, run "registry members --forget `+text.ShellWord(n.Name)+`".`)
+			s.add(missingNode(n, s.snap.At))
 		}
 	case n.Err != nil:
 		n.State = "unreachable"
-		add(Unknown, " is unreachable from here: "+n.Err.Error(), "Check that it runs, the firewall, and its --advertise URL.")
+		s.add(Problem{
+			Severity: Unknown, Kind: OfNode, Subject: n.Name, Text: "Node " + n.Name + " is unreachable from here: " + n.Err.Error(),
+			Action: "Check that it runs, the firewall, and its --advertise URL.",
+		}.at(origin{absentMachine, n.Name}))
 	case len(n.Readiness.Failures) > 0:
 		n.State = "not_ready"
 		add(Degraded, " is not ready: "+strings.Join(n.Readiness.Failures, "; "), actionLog)
@@ -77,6 +79,15 @@ func (s *Status) addNode(n *Node) {
 			add(Degraded, ": "+warning, actionLog)
 		}
 	}
+}
+
+func missingNode(n *Node, now time.Time) Problem {
+	retire := ` If it is retired, run "registry members --forget ` + text.ShellWord(n.Name) + `".`
+	return Problem{
+		Severity: Degraded, Kind: OfNode, Subject: n.Name,
+		Text:   "Node " + n.Name + " is missing since " + text.Clock(n.MissingSince, now) + " UTC",
+		Action: "Start it." + retire, advice: adviseStart(units[pki.Node], n.Name) + retire,
+	}.at(origin{absentMachine, n.Name})
 }
 
 // compareNodes adds an access setting in which the nodes differ. A client that one node refuses asks the next, so the laxest one decides.
@@ -109,11 +120,12 @@ func (s *Status) addBalancer(b snapshot.Balancer) {
 	switch {
 	case b.Silent:
 		state = BalancerSilent
+		retire := ` If it is retired, run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`
 		s.add(Problem{
 			Severity: Unknown, Text: "Load balancer " + b.String() + " does not report, so it is unknown which hosts it serves",
-			Action: `Start its lbsync. If it is retired, run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`,
-			Kind:   OfSilentBalancer, Subject: b.Keys[0],
-		})
+			Action: "Start its lbsync." + retire, advice: adviseStart(units[pki.Balancer], b.Name) + retire,
+			Kind: OfSilentBalancer, Subject: b.Keys[0],
+		}.at(origin{absentMachine, b.Name}))
 	case b.Stopped:
 		state = BalancerStopped
 	}

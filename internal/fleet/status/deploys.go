@@ -31,17 +31,21 @@ func (j serviceJudge) stalledDeploys() (all []Problem) {
 
 // deployAction has the commands that end a deploy's drain, and that replace it with an operator's.
 func (j serviceJudge) deployAction(h *hoststate.Summary, reason string) string {
-	target := j.Key(h.Name)
-	if _, isOwn := j.Marks.Find(target, j.now); !isOwn {
-		target = h.Machine
-	}
-	keep := text.ShellWord(target)
+	keep := j.drainTarget(h)
 	end := keep + " --all"
 	if reason != "" {
 		keep += " --reason " + text.ShellWord(reason)
 		end = keep
 	}
 	return fmt.Sprintf(`Finish the deploy, and run "registry undrain %s". To keep the host out, run "registry drain %s".`, end, keep)
+}
+
+// drainTarget returns the word that names a host's drain in a command: its key, or its machine if that is drained.
+func (j serviceJudge) drainTarget(h *hoststate.Summary) string {
+	if _, isOwn := j.Marks.Find(j.Key(h.Name), j.now); isOwn {
+		return text.ShellWord(j.Key(h.Name))
+	}
+	return text.ShellWord(h.Machine)
 }
 
 // isOverdue reports whether the time that a deploy has claimed with --min-healthy and --wait is over. A drain that ends by itself needs

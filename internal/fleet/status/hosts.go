@@ -29,6 +29,9 @@ func IsFollowed(s *snapshot.Service, h *hoststate.Summary, now time.Time) bool {
 // outlierFault is the same for all outliers, so that they are one problem.
 const outlierFault = "in service with a lowered weight"
 
+// unservedFault begins the fault of a host that works, and that the load balancers lack.
+const unservedFault = "no load balancer reports that it sends requests there: "
+
 // Fault says what is wrong with a host. It is empty for one that works, or is out of service on purpose.
 func Fault(s *snapshot.Service, h *hoststate.Summary, now time.Time) string {
 	switch {
@@ -50,7 +53,7 @@ func Fault(s *snapshot.Service, h *hoststate.Summary, now time.Time) string {
 		return h.Note
 	case s.Serving(h.Name) == 0 && !IsFollowed(s, h, now):
 		running := slices.IndexFunc(s.Balancers, func(b hoststate.Balancer) bool { return b.Runs() })
-		return "no load balancer reports that it sends requests there: " + whyDiffers(&s.Balancers[running])
+		return unservedFault + whyDiffers(&s.Balancers[running])
 	case failsRequests(s, h):
 		return traffic.HostFault
 	}
@@ -91,12 +94,24 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 		case hosts[0].IsSilent:
 			latest := slices.MaxFunc(hosts, func(a, b *hoststate.Summary) int { return a.Since.Compare(b.Since) })
 			p.Text, p.Kind = p.Text+" since "+text.Clock(latest.Since, j.now), j.kindOfLoss(hosts)
+			p.origins = append(p.origins, origin{absentMachine, machinesOf(hosts)})
+		case strings.HasPrefix(fault, unservedFault):
+			p = p.dueTo(j.balancerOrigins()...)
 		case hosts[0].Check != "" && !slices.ContainsFunc(hosts, func(h *hoststate.Summary) bool { return h.Check != hosts[0].Check }):
 			p.Text += " (" + hosts[0].Check + ")"
 		}
 		all = append(all, p)
 	}
 	return all
+}
+
+// machinesOf returns the names of the machines on which some hosts run.
+func machinesOf(hosts []*hoststate.Summary) string {
+	names := make([]string, len(hosts))
+	for i, h := range hosts {
+		names[i], _, _ = strings.Cut(h.Name, hoststate.ContainerSeparator)
+	}
+	return strings.Join(slices.Compact(names), " ")
 }
 
 // ofOutliers returns the problem of the hosts with a lowered weight.
@@ -126,7 +141,7 @@ func (j serviceJudge) overload() []Problem {
 	if strings.HasPrefix(busy[0].Check, healthcheck.TooManyRequests) {
 		action = "Add hosts, or exempt the check's path from the application's rate limit."
 	}
-	return []Problem{ofService(j.Service, Degraded, what, action)}
+	return []Problem{ofService(j.Service, Degraded, what, action).at(origin{lostHosts, j.Prefix}, origin{servingHosts, j.Prefix})}
 }
 
 // isShort reports whether the missing hosts that nothing has replaced have cost the service its redundancy, or half of its hosts.
@@ -164,7 +179,11 @@ func (j serviceJudge) ofHosts(hosts []*hoststate.Summary, action string) Problem
 	for i, h := range hosts {
 		keys[i] = j.Key(h.Name)
 	}
-	return Problem{Severity: Degraded, Service: j.Prefix, Text: Some(keys), Action: action, Kind: OfHost, Subject: keys[0]}
+	p := Problem{Severity: Degraded, Service: j.Prefix, Text: Some(keys), Action: action, Kind: OfHost, Subject: keys[0]}
+	if slices.ContainsFunc(hosts, func(h *hoststate.Summary) bool { return j.Serving(h.Name) > 0 }) {
+		return p.at(origin{lostHosts, j.Prefix}, origin{servingHosts, j.Prefix})
+	}
+	return p.at(origin{lostHosts, j.Prefix})
 }
 
 func hostAction(h *hoststate.Summary, fault, key string) string {
@@ -213,7 +232,7 @@ func (l *routeList) differences(s *snapshot.Service, now time.Time) (all []Probl
 			if len(hosts) > 0 && !isExcused {
 				p := serviceJudge{Service: s}.ofHosts(hosts, hostAction(hosts[0], Fault(s, hosts[0], now), text.ShellWord(s.Key(hosts[0].Name))))
 				p.Text = b.Balancer() + verb.words + p.Text + ": " + whyDiffers(b)
-				all = append(all, p)
+				all = append(all, p.dueTo(origin{faultyBalancer, b.Balancer()}))
 			}
 		}
 	}

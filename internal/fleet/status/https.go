@@ -130,7 +130,7 @@ func (s *Status) addHTTPSErrors(found *siteFindings) {
 		}
 		s.add(Problem{
 			Severity: Degraded, Kind: OfSite, Text: "Load balancer " + name + " has a problem with HTTPS: " + r.Error,
-			Action: balancerAction(SiteBalancer{Lines: r.Lines}),
+			Action: balancerAction(SiteBalancer{Lines: r.Lines}), brief: "Load balancer " + name + " has a problem with HTTPS",
 		})
 	}
 }
@@ -142,7 +142,7 @@ func (s *Status) addMissingHTTPSReports(isDown map[string]bool) {
 	for _, m := range s.snap.HTTPS.Silent {
 		if isOld(m.Started) && !isDown[nameOf(m)] && slices.ContainsFunc(s.Sites, hasOldCertificate) {
 			what := "Load balancer " + nameOf(m) + " does not report its HTTPS certificates"
-			s.add(Problem{Severity: Unknown, Kind: OfSite, Text: what, Action: actionLbsyncLog})
+			s.add(Problem{Severity: Unknown, Kind: OfSite, Text: what, Action: actionLbsyncLog}.at(origin{absentMachine, m.Name}))
 		}
 	}
 }

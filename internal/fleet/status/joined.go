@@ -69,19 +69,19 @@ func (s *Status) addLockedOut(machines []inventory.MachineState) {
 			Severity: Degraded, Kind: OfCertificate,
 			Text:   fmt.Sprintf("The certificate of %s %s has expired, so the nodes refuse it", role, Some(names)),
 			Action: action,
-		})
+		}.at(origin{absentMachine, strings.Join(names, " ")}))
 	}
 }
 
-// renewers are the units that renew certificates.
-var renewers = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rollcall-host", pki.Balancer: "rollcall-lbsync"}
+// units are the systemd units of the roles. Each renews its machine's certificate.
+var units = map[pki.Role]string{pki.Node: "rollcall-registry", pki.Host: "rollcall-host", pki.Balancer: "rollcall-lbsync"}
 
 func (s *Status) addMachine(m inventory.Machine, isOnline bool) {
 	if m.Role == pki.Balancer && isOnline && !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Name == m.Name }) {
 		s.addUnlisted(m)
 	}
 	if !m.Overdue.IsZero() && s.snap.At.After(m.Overdue) && (isOnline || s.isServing(m)) {
-		logs := "journalctl -u " + renewers[m.Role]
+		logs := "journalctl -u " + units[m.Role]
 		if m.Role.IsHooks() {
 			logs = "kubectl logs " + text.ShellWord(m.Name)
 		}

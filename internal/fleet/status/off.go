@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -58,8 +57,19 @@ func (s *Status) isRevoked(role pki.Role, name string) (isRevoked bool) {
 	return isRevoked
 }
 
-func actionRevoke(role pki.Role, name string) string {
-	return fmt.Sprintf(`Start %s. If it is retired, run "registry machines revoke %s".`, name, text.ShellWord(string(role)+"/"+name))
+// ofOffMachine returns a problem that ends when a machine is started, or retired with a command.
+func ofOffMachine(severity Health, what string, role pki.Role, name, command string) Problem {
+	retire := ` If it is retired, run "` + command + `".`
+	p := Problem{Severity: severity, Kind: OfBalancer, Text: what, Action: "Start " + name + "." + retire}
+	p.advice = adviseStart(units[role], name) + retire
+	if role == pki.Node {
+		p.Kind = OfNode
+	}
+	return p.at(origin{absentMachine, name})
+}
+
+func revokeCommand(role pki.Role, name string) string {
+	return "registry machines revoke " + text.ShellWord(string(role)+"/"+name)
 }
 
 // addOffNodes adds the joined nodes that have left. They are a problem if only one node runs, as are those that went missing long ago.
@@ -85,7 +95,7 @@ func (s *Status) addOffNodes() {
 	}
 	if len(running) == 1 && len(absent) > 0 {
 		what := "Only node " + running[0] + " is running, so the registry has no redundancy: " + areOff(absent)
-		s.add(Problem{Severity: Degraded, Kind: OfNode, Text: what, Action: actionRevoke(pki.Node, absent[0])})
+		s.add(ofOffMachine(Degraded, what, pki.Node, absent[0], revokeCommand(pki.Node, absent[0])))
 	}
 }
 
@@ -102,11 +112,12 @@ type offBalancer struct {
 	hasJoined bool
 }
 
-func (b offBalancer) action() string {
+// retireCommand returns the command that removes it from the cluster.
+func (b offBalancer) retireCommand() string {
 	if b.hasJoined {
-		return actionRevoke(pki.Balancer, b.Name)
+		return revokeCommand(pki.Balancer, b.Name)
 	}
-	return fmt.Sprintf(`Start %s. If it is retired, run "registry balancers --forget %s".`, b.Name, text.ShellWord(b.Name))
+	return "registry balancers --forget " + text.ShellWord(b.Name)
 }
 
 // hasServed reports whether it has followed a service, or held its hosts under a wrong prefix.
@@ -150,7 +161,7 @@ func (s *Status) addOffBalancers() {
 // addBlackout adds that all load balancers are off.
 func (s *Status) addBlackout(off []offBalancer) {
 	what := "All requests fail, because no load balancer is running: " + areOff(s.OffNames(pki.Balancer))
-	s.add(Problem{Severity: Outage, Kind: OfBalancer, Text: what, Action: off[0].action()})
+	s.add(ofOffMachine(Outage, what, pki.Balancer, off[0].Name, off[0].retireCommand()))
 	for _, one := range s.Services {
 		if slices.ContainsFunc(off, func(b offBalancer) bool { return b.hasServed(one) }) {
 			one.Health = Outage
@@ -180,8 +191,8 @@ func (s *Status) addLosses(off []offBalancer) {
 		}
 	}
 	for l, prefixes := range losers.all {
-		p := Problem{Severity: Degraded, Kind: OfBalancer, Action: actionRevoke(pki.Balancer, l.first)}
-		p.Text = "Only one load balancer is left for " + Some(prefixes) + ": " + l.cause
+		what := "Only one load balancer is left for " + Some(prefixes) + ": " + l.cause
+		p := ofOffMachine(Degraded, what, pki.Balancer, l.first, revokeCommand(pki.Balancer, l.first))
 		if l.left == 0 {
 			p.Severity = Outage
 			p.Text = "Requests to " + Some(prefixes) + " fail, because no load balancer is left for them: " + l.cause

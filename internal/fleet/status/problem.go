@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,6 +28,9 @@ func (h Health) Rank() int {
 	return slices.Index([]Health{OK, NoBalancer, Degraded, Unknown, Outage}, h)
 }
 
+// IsWell reports whether nothing needs an operator.
+func (h Health) IsWell() bool { return h.Rank() < Degraded.Rank() }
+
 func (h Health) orWorse(other Health) Health {
 	if other.Rank() > h.Rank() {
 		return other
@@ -46,6 +50,27 @@ type Problem struct {
 	// Kind says what it is about, and Subject which one; empty for several.
 	Kind    Kind   `json:"-"`
 	Subject string `json:"-"`
+
+	brief  string // see [Problem.Headline]
+	advice string // see [Problem.Advice]
+	// These are for [Status.Incidents]. The rollback is the beginning of Action.
+	origins  []origin
+	isEffect bool
+	rollback string
+}
+
+// Headline returns the text without the error messages of other programs.
+func (p Problem) Headline() string { return cmp.Or(p.brief, p.Text) }
+
+// Advice returns the action for people. It has a command also where the released text of Action has none.
+func (p Problem) Advice() string { return cmp.Or(p.advice, p.Action) }
+
+// Label returns the severity for people.
+func (p Problem) Label() string {
+	if p.Severity == notice {
+		return "notice"
+	}
+	return string(p.Severity)
 }
 
 // A Kind is what a problem is about.
@@ -83,6 +108,11 @@ func Kinds() []Kind { return slices.Sorted(maps.Keys(kindLabels)) }
 func (k Kind) String() string { return kindLabels[k] }
 
 const actionLbsync = `Run "registry lbsync status" on the load balancer.`
+
+// adviseStart has the command that starts a unit on a machine.
+func adviseStart(unit, machine string) string {
+	return fmt.Sprintf(`Run "systemctl start %s" on %s, or start that machine.`, unit, machine)
+}
 
 func worst(problems []Problem) Health {
 	health := OK

@@ -3,12 +3,16 @@ package status
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/route"
 )
 
 const actionList = `Run "registry route ls". See docs/troubleshooting.md.`
+
+// eitherSide stands between the services of a split that both lack healthy hosts.
+const eitherSide = " or "
 
 // A cause is what routes with one problem have in common.
 type cause struct {
@@ -91,7 +95,7 @@ func (f *findings) outage(balancer string, target route.Target) route.Fault {
 		case known.First == "":
 			return route.Fault{Reason: route.UnknownService, Detail: target.First}
 		case known.IsSplit():
-			return route.Fault{Reason: route.NoHealthyHost, Detail: known.First + " or " + known.Second}
+			return route.Fault{Reason: route.NoHealthyHost, Detail: known.First + eitherSide + known.Second}
 		default:
 			return route.Fault{Reason: route.NoHealthyHost, Detail: known.First}
 		}
@@ -103,7 +107,9 @@ func (f *findings) problems() (all []Problem) {
 	for _, r := range f.reports {
 		about := "Load balancer " + r.Balancer()
 		if r.Error != "" {
-			all = append(all, Problem{Severity: Degraded, Kind: OfRoute, Text: about + ": " + route.Fault{Reason: route.NotApplied, Detail: r.Error}.String(), Action: actionLbsync})
+			fault := route.Fault{Reason: route.NotApplied, Detail: r.Error}
+			p := Problem{Severity: Degraded, Kind: OfRoute, Text: about + ": " + fault.String(), Action: actionLbsync}
+			all = append(all, p.at(origin{faultyBalancer, r.Balancer()}))
 		}
 		if r.MoreProblems > 0 {
 			all = append(all, Problem{Severity: Degraded, Kind: OfRoute, Text: about + " has problems with " + text.Count(r.MoreProblems, "more route") + " than it reports by name", Action: actionList})
@@ -113,6 +119,10 @@ func (f *findings) problems() (all []Problem) {
 		p := Problem{Severity: c.severity(), Kind: OfRoute, Text: c.sentence(names), Action: c.action()}
 		if len(names) == 1 {
 			p.Subject = string(names[0])
+		}
+		if c.Reason == route.NoHealthyHost || c.Reason == route.AwaitsHost {
+			first, second, _ := strings.Cut(c.Detail, eitherSide)
+			p = p.dueTo(origin{lostHosts, first}, origin{lostHosts, second})
 		}
 		all = append(all, p)
 	}

@@ -148,14 +148,28 @@ func (s *Status) addRoutes() {
 		}
 		for i := 0; p.Severity == Outage && i < len(l.routes) && l.routes[i].Health == Outage; i++ {
 			if string(l.routes[i].Name) == p.Subject {
-				p.Action = s.rollback(&l.routes[i]) + p.Action
+				p = p.withRollback(s.rollback(&l.routes[i]))
 			}
 		}
-		s.add(p)
+		s.add(s.withPrefixes(p))
 	}
 	if len(l.routes) > 0 {
 		s.addUnrouted()
 	}
+}
+
+// withPrefixes returns the problem of a route with the prefixes of the services that it names as its origins.
+func (s *Status) withPrefixes(p Problem) Problem {
+	if !p.isEffect {
+		return p
+	}
+	var origins []origin
+	for _, o := range p.origins {
+		if named := s.sides[o.name]; named != nil {
+			origins = append(origins, origin{o.kind, named.services[0].Prefix})
+		}
+	}
+	return p.dueTo(origins...)
 }
 
 // addUnrouted adds the load balancers whose routes are unknown, or that there is none with routes.
@@ -163,7 +177,8 @@ func (s *Status) addUnrouted() {
 	for _, m := range s.routes.silent {
 		if !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Silent && b.ID == m.Label() }) {
 			name := reports.Report{Name: m.Name, Config: m.Config}.Balancer()
-			s.add(Problem{Severity: Unknown, Text: "Load balancer " + name + " does not report its routes", Action: actionLbsync, Kind: OfRoute})
+			p := Problem{Severity: Unknown, Text: "Load balancer " + name + " does not report its routes", Action: actionLbsync, Kind: OfRoute}
+			s.add(p.at(origin{absentMachine, m.Name}))
 		}
 	}
 	if len(s.Balancers) > 0 && len(s.routes.reports)+len(s.routes.silent) == 0 {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,9 @@ type Service struct {
 	// Worst is the severity of its own worst problem. Of is what was judged.
 	Worst Health            `json:"-"`
 	Of    *snapshot.Service `json:"-"`
+	// HasRule is true if some load balancer sends it requests without a route. IsDefault is true if those are all that match no route.
+	HasRule   bool `json:"-"`
+	IsDefault bool `json:"-"`
 }
 
 // describe sets the fields that are no verdict.
@@ -54,6 +58,8 @@ func (s *Status) addService(one *snapshot.Service) {
 	v.describe(one)
 	j := serviceJudge{Service: one, now: s.snap.At, status: s}
 	v.IsUnused = j.isUnused()
+	v.HasRule = !v.IsUnused && one.Count(j.hasRuleAt) > 0
+	v.IsDefault = v.HasRule && j.isDefault()
 	problems := slices.Concat(j.problems(), j.balancerProblems(), j.wrongPrefixes())
 	v.Worst = worst(problems)
 	switch v.Health = v.Worst; {
@@ -94,7 +100,7 @@ func (j serviceJudge) problems() (all []Problem) {
 	for b := range j.Reporting {
 		if b.Stopped {
 			what := "Load balancer " + b.Balancer() + ": " + b.Program() + " is not running"
-			all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer})
+			all = append(all, j.ofStopped(b, Degraded, what).at(origin{faultyBalancer, b.Balancer()}))
 		}
 	}
 	isUnused := j.isUnused()
@@ -106,11 +112,28 @@ func (j serviceJudge) problems() (all []Problem) {
 	return slices.Concat(all, j.hostProblems(isUnused), j.status.routes.differences(j.Service, j.now))
 }
 
+// ofStopped returns a problem that ends when a load balancer is started.
+func (j serviceJudge) ofStopped(b *hoststate.Balancer, severity Health, what string) Problem {
+	p := Problem{Severity: severity, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}
+	if b.Kind == "haproxy" || b.Kind == "nginx" {
+		p.advice = fmt.Sprintf(`Run "systemctl start %[1]s" on %[2]s. "journalctl -u %[1]s" there says why it has stopped.`, b.Kind, b.Name)
+	}
+	return p
+}
+
+// balancerOrigins returns the load balancers of the service as origins.
+func (j serviceJudge) balancerOrigins() (all []origin) {
+	for b := range j.Reporting {
+		all = append(all, origin{faultyBalancer, b.Balancer()})
+	}
+	return all
+}
+
 // outages says at which load balancers the visitors get no answers, or some of them, and why.
 func (j serviceJudge) outages() (all []Problem) {
 	if j.IsStopped() && !j.status.isHeldElsewhere(j.Service) && !j.isMisnamed() {
 		what := "Requests to " + j.Prefix + " fail: " + noBalancerRuns
-		return []Problem{{Severity: Outage, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}}
+		return []Problem{j.ofStopped(&j.Balancers[0], Outage, what).dueTo(j.balancerOrigins()...)}
 	}
 	var failing groups[string, string] // the load balancers, by the reason
 	var harmless string
@@ -134,14 +157,14 @@ func (j serviceJudge) outages() (all []Problem) {
 		if len(names) < j.Count((*hoststate.Balancer).Runs) {
 			at = " on " + strings.Join(names, ", ")
 		}
-		all = append(all, ofService(j.Service, Outage, "Requests to "+j.Prefix+" fail"+at+": "+reason, j.action()))
+		all = append(all, j.ofFailure(Outage, "Requests to "+j.Prefix+" fail"+at+": "+reason))
 	}
 	switch {
 	case all != nil:
 	case harmless != "":
-		all = append(all, ofService(j.Service, Degraded, j.Prefix+" has no healthy host; "+harmless, j.action()))
+		all = append(all, j.ofFailure(Degraded, j.Prefix+" has no healthy host; "+harmless))
 	case j.CountVerdicts(traffic.Degraded) > 0:
-		all = append(all, ofService(j.Service, Degraded, j.Prefix+": "+j.Traffic().ErrorShare()+" of requests failed in the last minute", j.action()))
+		all = append(all, j.ofFailure(Degraded, j.Prefix+": "+j.Traffic().ErrorShare()+" of requests failed in the last minute"))
 	}
 	return all
 }
@@ -181,6 +204,37 @@ func countedOutage(b *hoststate.Balancer) string {
 	return ""
 }
 
+// ofFailure returns the problem that requests to the service fail, or would. While some hosts work, those without requests are no cause.
+func (j serviceJudge) ofFailure(severity Health, what string) Problem {
+	p := ofService(j.Service, severity, what, j.action()).withRollback(j.status.rollbackFrom(j.Names()))
+	if j.Healthy(j.now) > 0 {
+		return p.dueTo(origin{servingHosts, j.Prefix})
+	}
+	p.advice = j.repairAdvice()
+	return p.dueTo(origin{lostHosts, j.Prefix})
+}
+
+// repairAdvice names the hosts that would end an outage: those that fail their checks, or else a drained one. It is empty for none.
+func (j serviceJudge) repairAdvice() string {
+	var broken []string
+	undrain := ""
+	for i := range j.Hosts {
+		h := &j.Hosts[i]
+		switch {
+		case h.IsSilent:
+		case h.IsDrained && hoststate.WantsTraffic(j.Entries[h.Name].Value):
+			undrain = cmp.Or(undrain, fmt.Sprintf(`If a drained host is ready, run "registry undrain %s --all".`, j.drainTarget(h)))
+		case !h.IsDrained && h.Check != "":
+			broken = append(broken, h.Addr)
+		}
+	}
+	if broken == nil {
+		return undrain
+	}
+	const repair = `Start or repair the application on %s, and watch it with "registry hosts %s". %s`
+	return strings.TrimSpace(fmt.Sprintf(repair, Some(broken), text.ShellWord(j.Prefix), undrain))
+}
+
 // action returns what to do when requests to the service fail.
 func (j serviceJudge) action() string {
 	action := `Run "registry hosts %s", then fix or undrain the hosts. See docs/troubleshooting.md.`
@@ -193,12 +247,12 @@ func (j serviceJudge) action() string {
 		if j.isDefault() && len(j.Hosts) == 0 && len(j.status.routes.leads) > 0 {
 			action += actionUnwanted
 		}
-		return j.status.rollbackFrom(j.Names()) + action
+		return action
 	case j.Healthy(j.now) > 0 && j.CountVerdicts(traffic.Failing, traffic.Hanging, traffic.Degraded) > 0:
 		action = `Check the application's log on the hosts in "registry hosts %s".`
 		hint = j.protocolHint()
 	}
-	return j.status.rollbackFrom(j.Names()) + fmt.Sprintf(action, text.ShellWord(j.Prefix)) + hint
+	return fmt.Sprintf(action, text.ShellWord(j.Prefix)) + hint
 }
 
 // syncGrace is how long a load balancer may be out of sync before that is a problem, as it is while it starts.
@@ -211,7 +265,8 @@ func (j serviceJudge) balancerProblems() (all []Problem) {
 	for i := range j.Balancers {
 		b := &j.Balancers[i]
 		add := func(severity Health, what, action string) {
-			all = append(all, Problem{Severity: severity, Service: j.Prefix, Text: "Load balancer " + b.Balancer() + what, Action: action, Kind: OfBalancer})
+			p := Problem{Severity: severity, Service: j.Prefix, Text: "Load balancer " + b.Balancer() + what, Action: action, Kind: OfBalancer}
+			all = append(all, p.at(origin{faultyBalancer, b.Balancer()}))
 		}
 		switch v := b.Of(hoststate.Host{}); {
 		case v.Reason == hoststate.Silent:

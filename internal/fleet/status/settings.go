@@ -10,5 +10,5 @@ func (s *Status) addSettingsFault(b snapshot.Balancer) {
 	s.add(Problem{
 		Severity: Degraded, Kind: OfBalancer, Text: "Load balancer " + b.Name + ": " + b.SettingsFault,
 		Action: `"journalctl -u rollcall-lbsync" there has the error. Correct it, and run "systemctl reload rollcall-lbsync".`,
-	})
+	}.at(origin{faultyBalancer, b.String()}))
 }

@@ -82,7 +82,7 @@ func (s *Site) registryFault(now time.Time) siteFault {
 	action := s.renewalAction()
 	storedName := path.Base(cmp.Or(s.Wanted.Key, string(s.Name))) // An upload is known by its first name.
 	fault := siteFault{
-		severity: Degraded, detail: s.explanation(), cause: cmp.Or(s.Cause, s.Error, action),
+		severity: Degraded, detail: withCause(s.Error, s.Cause), cause: cmp.Or(s.Cause, s.Error, action),
 		action: fmt.Sprintf(action, text.ShellWord(storedName)),
 	}
 	switch {
@@ -135,12 +135,12 @@ func clauses(texts ...string) string {
 	return strings.Join(slices.DeleteFunc(texts, func(clause string) bool { return clause == "" }), "; ")
 }
 
-// explanation has the cause too, because the page shows no actions.
-func (s *Site) explanation() string {
-	if s.Cause == "" {
-		return s.Error
+// withCause returns a sentence followed by its likely cause, if that is known.
+func withCause(sentence, cause string) string {
+	if cause == "" {
+		return sentence
 	}
-	return strings.TrimSuffix(s.Error, ".") + ". Likely cause: " + s.Cause
+	return strings.TrimSuffix(sentence, ".") + ". Likely cause: " + cause
 }
 
 // renewalAction returns a format for the certificate's name.
@@ -220,6 +220,9 @@ func (f *siteFindings) problems() (all []Problem) {
 		p := Problem{Severity: first.severity, Kind: OfSite, Text: fmt.Sprintf(first.what, Some(names)), Action: first.action}
 		if len(first.balancers) > 0 {
 			p.Text += " on " + Some(first.balancers)
+		}
+		if first.site.Error != "" && first.balancers == nil {
+			p.brief = withCause(p.Text, first.site.Cause)
 		}
 		if first.detail != "" {
 			p.Text += ": " + first.detail

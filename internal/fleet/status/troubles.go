@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
@@ -153,13 +152,9 @@ func (s *Status) hasInheritedDrain(one *snapshot.Service, h *hoststate.Summary, 
 
 func (s *Status) ofInheritedDrains(one *snapshot.Service, hosts []*hoststate.Summary, severity Health) Problem {
 	first := hosts[0]
-	target := one.Key(first.Name)
-	_, hasOwnMark := s.snap.Marks.Find(target, s.snap.At)
-	if !hasOwnMark {
-		target = first.Machine
-	}
+	j := serviceJudge{Service: one, now: s.snap.At}
 	const action = `Run "registry undrain %s --all", or drain it again if it should stay out of service.`
-	p := serviceJudge{Service: one}.ofHosts(hosts, fmt.Sprintf(action, text.ShellWord(target)))
+	p := j.ofHosts(hosts, fmt.Sprintf(action, j.drainTarget(first)))
 	p.Severity = severity
 	p.Text += ": healthy, but out of service by a drain from before the machine joined, " + first.Note
 	return p

@@ -48,6 +48,16 @@ func (j serviceJudge) useAt(b *hoststate.Balancer) use {
 	return needed
 }
 
+// hasRuleAt reports whether a load balancer's own configuration leads to the service. One that takes no routes has nothing else.
+func (j serviceJudge) hasRuleAt(b *hoststate.Balancer) bool {
+	r := j.status.routes.reportOf(b)
+	if r == nil || !r.Has(b.Service) {
+		return b.Reports()
+	}
+	_, isDirect := slices.BinarySearch(r.Direct, b.Service)
+	return isDirect
+}
+
 // isSpare reports whether a load balancer sends no new request to a side of splits that would fail there.
 func isSpare(b *hoststate.Balancer, r *route.Report) bool {
 	isBypassed := !r.IsHealthy(b.Service)

@@ -1,6 +1,8 @@
 // Package dirs spells the directories of the registry that Rollcall uses itself. docs/api.md describes their keys.
 package dirs
 
+import "strings"
+
 const (
 	// Services has a directory for each service, on a new HAProxy and in a cluster that machines join.
 	Services = "/services"
@@ -43,3 +45,6 @@ const (
 	// HTTPSReports has each load balancer's report on [HTTPS].
 	HTTPSReports = "/:https"
 )
+
+// ServiceName returns web for /services/web, and any other prefix as it is.
+func ServiceName(prefix string) string { return strings.TrimPrefix(prefix, Services+"/") }
