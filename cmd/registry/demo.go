@@ -16,7 +16,7 @@ func newDemoCommand(app *cli) *cobra.Command {
 		Use:        "demo",
 		SuggestFor: []string{"dev"},
 		Short:      "Run a complete demo on this machine",
-		Long: `Run a node, four web hosts, lbsync and, if installed, HAProxy, on loopback and in memory.
+		Long: `Run a node, four web hosts, lbsync and, if installed, HAProxy with some visitors, on loopback and in memory.
 Ctrl-C stops everything and cleans up.`,
 		Example: "  registry demo",
 		Args:    keyArgs(0, 0),

@@ -1,4 +1,4 @@
-// Package demo runs all parts of Rollcall on one machine: a node, frontends that register, lbsync and HAProxy.
+// Package demo runs all parts of Rollcall on one machine: a node, frontends that register, lbsync, HAProxy and visitors.
 package demo
 
 import (
@@ -125,7 +125,10 @@ func (d *Demo) startBalancer(ctx context.Context, parts *parts, dir string, show
 	}
 	parts.start(ctx, b.run)
 	show.config, show.hasRoutes = b.config, b.routesMap != ""
-	return b.follow(ctx, parts, d, show)
+	if err := b.follow(ctx, parts, d, show); err != nil {
+		return err
+	}
+	return d.startVisitors(ctx, parts, show)
 }
 
 // balancerPortFree checks the port before HAProxy does, because its own error is long.

@@ -23,6 +23,7 @@ func (t *instructions) print(w io.Writer) error {
 		"Node": t.node, "Balance": "http://" + t.balance, "Config": t.config, "Preview": t.preview,
 		"Frontends": t.frontends, "TTL": ttl, "Prefix": prefix, "Program": t.program, "HasRoutes": t.hasRoutes,
 		"Lbsync": t.lbsync, "First": t.frontends[0].URL(), "Second": t.frontends[1].URL(),
+		"Site": siteName, "Target": siteTarget, "Rate": meanRate,
 	})
 }
 
@@ -35,6 +36,11 @@ Rollcall is up. Open {{.Node}} in a browser to see its status page.
 {{- else}}
   load balancer   none: HAProxy is not installed
 {{- end}}
+{{- if .HasRoutes}}
+  visitors        about {{.Rate}} requests a second for {{.Site}}, whose route is {{.Target}}
+{{- else if .Config}}
+  visitors        about {{.Rate}} requests a second
+{{- end}}
 {{- range .Frontends}}
   host            {{.URL}}   registered as {{.Key}} with a TTL of {{$.TTL}}, renewed by heartbeats
 {{- end}}
@@ -46,7 +52,7 @@ It has not been validated, so it is not written to a file:
 
 {{indent .Preview}}
 {{end}}
-Try, in another terminal:
+Try these in another terminal, and watch the page:
 
   List the registered hosts
     curl {{.Node}}/v2/keys{{.Prefix}}/
@@ -58,12 +64,19 @@ Try, in another terminal:
     {{.Program}} lbsync status --status {{.Lbsync}}
 {{- end}}
 {{- if .HasRoutes}}
-  Route a domain name to the second service
-    {{.Program}} route set shop.test canary --wait 10s --endpoints {{.Node}}
-    curl -H 'Host: shop.test' {{.Balance}}/
-  Split its clients between both services. Each client address stays on one side
-    {{.Program}} route set shop.test frontends=50 canary=50 --wait 10s --endpoints {{.Node}}
-    for i in 1 2 3 4 5 6; do curl -s --interface 127.0.0.$i -H 'Host: shop.test' {{.Balance}}/; done
+  Send all visitors of {{.Site}} to the canary
+    {{.Program}} route set {{.Site}} canary --wait 10s --endpoints {{.Node}}
+    curl -H 'Host: {{.Site}}' {{.Balance}}/
+  Split them evenly between both services. Each client address stays on one side
+    {{.Program}} route set {{.Site}} frontends=50 canary=50 --wait 10s --endpoints {{.Node}}
+    for i in 1 2 3 4 5 6; do curl -s --interface 127.0.0.$i -H 'Host: {{.Site}}' {{.Balance}}/; done
+{{- end}}
+{{- if .Config}}
+  Take one host after the other out of service, as a rolling deploy does
+    for host in fe1 fe2 fe3; do
+      {{.Program}} drain $host --wait 10s --endpoints {{.Node}}; sleep 3
+      {{.Program}} undrain $host --wait 10s --endpoints {{.Node}}
+    done
 {{- end}}
   Crash a host: its entry expires within {{.TTL}}{{if .Config}}, and the load balancer continues without it{{end}}
     curl -X POST {{.First}}/crash

@@ -14,7 +14,8 @@ const (
 	// A change costs its share of bytesPerMinute, and minCost at least.
 	bytesPerMinute = 8 << 10
 	minCost        = 30 * time.Second
-	// New figures may be written while no more than credit is owed, and minGap apart. A problem that begins or ends has urgentCredit.
+	// New figures may be written while no more than credit is owed, and minGap apart unless they have the first requests.
+	// A problem that begins or ends has urgentCredit.
 	credit       = time.Minute
 	urgentCredit = 8 * time.Minute
 	minGap       = 10 * time.Second
@@ -36,6 +37,7 @@ type Publisher struct {
 	text     string             // that the registry has accepted last; empty for none
 	problems map[string]problem // of that text, by service
 	failing  map[string]bool    // the failing hosts of that text, and whether each is an outlier
+	wasIdle  bool               // whether that text has no requests
 
 	changedAt, paidUntil time.Time
 	next                 time.Time     // of the next heartbeat or retry
@@ -62,8 +64,9 @@ func (p *Publisher) Publish(ctx context.Context, now time.Time, put Put, root st
 	if len(problems) < len(p.problems) { // The size of a summary must not prolong a problem.
 		limit += costOf(p.text) - minCost
 	}
+	isDue := p.wasIdle && !s.isIdle() || now.Sub(p.changedAt) >= minGap
 	switch {
-	case isUrgent && owed <= limit, !maps.Equal(failing, p.failing) && owed <= hostCredit, owed <= credit && now.Sub(p.changedAt) >= minGap:
+	case isUrgent && owed <= limit, !maps.Equal(failing, p.failing) && owed <= hostCredit, owed <= credit && isDue:
 		text = s.Text()
 	case isUrgent && len(p.problems) == 0:
 		p.text = "" // It says that all is well, which is not true any more. Let it expire.
@@ -81,6 +84,7 @@ func (p *Publisher) Publish(ctx context.Context, now time.Time, put Put, root st
 	}
 	if text != p.text {
 		p.text, p.problems, p.failing, p.changedAt = text, problems, failing, now
+		p.wasIdle = s.isIdle()
 		p.paidUntil = now.Add(max(owed, 0) + costOf(text))
 	}
 	p.next, p.retry = now.Add(renewAfter), 0
@@ -93,6 +97,15 @@ func costOf(text string) time.Duration {
 
 // Failing reports whether the latest write has failed.
 func (p *Publisher) Failing() bool { return p.retry > 0 }
+
+func (s Summary) isIdle() bool {
+	for _, one := range s.Services {
+		if one.Requests > 0 {
+			return false
+		}
+	}
+	return true
+}
 
 // A problem is what readers need to know of a service immediately.
 type problem struct {
