@@ -24,19 +24,33 @@ func (t *Traffic) add(c traffic.Counts, seconds int) {
 	t.perSecond += float64(c.Requests) / float64(max(seconds, 1))
 }
 
+// PerSecond returns the rate of requests.
+func (t Traffic) PerSecond() float64 { return t.perSecond }
+
+// HasErrors reports whether at least one per cent of the requests have failed.
+func (t Traffic) HasErrors() bool {
+	return t.counts.Failed > 0 && 100*t.counts.Failed >= t.counts.Requests
+}
+
 // Rate returns the requests per second in words; empty for unknown.
 func (t Traffic) Rate() string {
-	switch {
-	case !t.IsCounted:
+	if !t.IsCounted {
 		return ""
-	case t.perSecond == 0:
-		return "0/s"
-	case t.perSecond < 0.1:
-		return "<0.1/s"
-	case t.perSecond < 10:
-		return fmt.Sprintf("%.1f/s", t.perSecond)
 	}
-	return fmt.Sprintf("%.0f/s", t.perSecond)
+	return FormatRate(t.perSecond)
+}
+
+// FormatRate returns a text such as 12/s.
+func FormatRate(perSecond float64) string {
+	switch {
+	case perSecond == 0:
+		return "0/s"
+	case perSecond < 0.1:
+		return "<0.1/s"
+	case perSecond < 10:
+		return fmt.Sprintf("%.1f/s", perSecond)
+	}
+	return fmt.Sprintf("%.0f/s", perSecond)
 }
 
 // ErrorShare returns the share of requests that have failed in words; empty without requests. Some may have begun before the minute.

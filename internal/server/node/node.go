@@ -65,6 +65,7 @@ type Node struct {
 	refused      atomic.Uint64   // requests without a valid certificate, where there are no rules
 	hosts        *hosts
 	view         *view
+	page         *page.Page
 	clientLimits *httpapi.ClientLimits
 	handshakes   *admission.Queue
 	quiet        quietEntries
@@ -252,12 +253,13 @@ func (n *Node) newHandler(version string) (http.Handler, error) {
 
 func (n *Node) newPage(version string, api http.HandlerFunc) http.Handler {
 	elsewhere := func() []string { return n.elsewhere.get(n.store, pageSearchPeriod) }
-	return page.New(page.Options{
+	n.page = page.New(page.Options{
 		Name: n.cfg.Name, Store: n.store, API: api, Reports: dirs.Reports, Secret: n.secret, Ready: n.synced,
 		Version: version, Elsewhere: elsewhere, Cluster: n.view.cluster,
 		Notes:  func(key registry.Key) []client.Note { return why.Notes(n.store, &n.clients, elsewhere(), key) },
 		Writer: func(key registry.Key) string { return n.clients.Writer(n.store, key) },
 	})
+	return n.page
 }
 
 // metrics serves the figures of the collectors and those that have names of keys. Clients without a credential do not see the names.
@@ -323,6 +325,7 @@ func (n *Node) Run(ctx context.Context) error {
 	group.Go(func() error { n.noteAbsences(background); return nil })
 	group.Go(func() error { n.wakeAgents(background); return nil })
 	group.Go(func() error { n.handshakes.LogOverloads(ctx, n.log); return nil })
+	group.Go(func() error { n.page.Run(ctx); return nil })
 	group.Go(func() error { giveMemoryBack(background); return nil })
 	context.AfterFunc(ctx, n.cfg.Notify.Stopping)
 	defer n.cfg.Notify.Stopping()

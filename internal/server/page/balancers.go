@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/ops/drains"
@@ -18,38 +19,73 @@ import (
 	"rollcall/registry/client"
 )
 
-// A balancerRow is what the page shows of a load balancer.
-type balancerRow struct {
-	id                          string
-	Name, State, Kind, Services string
-	IsUp                        bool
+// A chip is what the page shows of a load balancer or a node.
+type chip struct {
+	Name, State, About string
+	Tone               tone
+	// Retire is the command that removes a node that is away.
+	Retire string
 }
 
-// balancerTable renders the load balancers. It has no rows if there are none.
-func (p *Page) balancerTable(l *look) table {
-	var rows []balancerRow
+var balancerTones = map[string]tone{
+	status.BalancerReporting: toneOK, status.BalancerSilent: toneUnknown, status.BalancerStopped: toneOutage, status.BalancerWaiting: toneIdle,
+}
+
+// balancerBlock renders the load balancers. It has no items if there are none.
+func (p *Page) balancerBlock(l *look) block {
+	var items []element
 	states := map[string]int{}
+	differs := l.status.DifferingBalancers()
 	for _, b := range l.status.Balancers {
 		states[b.State]++
-		var services []string
-		for _, prefix := range b.Prefixes {
-			services = append(services, serviceName(prefix))
-		}
-		row := balancerRow{
-			id: idOf("balancer " + b.Name + " " + b.Config + " " + b.ID), Name: l.names.Replace(b.String()),
-			State: b.State, Kind: b.Kind, Services: status.Some(services), IsUp: b.State == status.BalancerReporting,
-		}
+		c := chip{Name: l.names.Replace(b.String()), State: b.State, About: b.Kind, Tone: balancerTones[b.State]}
 		if since := p.silentSince(b.Balancer); !since.IsZero() {
-			row.State += " since " + text.Clock(since, l.at)
+			c.State += " since " + text.Clock(since, l.at)
 		}
-		rows = append(rows, row)
+		if c.Tone == toneOK && differs[b.String()] {
+			c.State = "differs from the registry"
+			c.Tone = toneWarn
+		}
+		if l.summary.isDivided {
+			c.About += " for " + someServices(b.Prefixes)
+		}
+		items = append(items, newElement("chip", idOf("balancer "+b.Name+" "+b.Config+" "+b.ID), c))
 	}
 	for _, name := range l.status.OffNames(pki.Balancer) {
 		states[status.StateOff]++
-		rows = append(rows, balancerRow{id: idOf("balancer off " + name), Name: name, State: status.StateOff})
+		items = append(items, newElement("chip", idOf("balancer off "+name), chip{Name: name, State: status.StateOff, Tone: toneIdle}))
 	}
-	about := caption{Name: "Load balancers", About: text.Counts(states, status.BalancerReporting)}
-	return newTable("balancers", "balancers", about, rows, renderRow)
+	return newSection("balancers", title{"Load balancers", text.Counts(states, status.BalancerReporting)}, items)
+}
+
+func someServices(prefixes []string) string {
+	names := make([]string, len(prefixes))
+	for i, prefix := range prefixes {
+		names[i] = dirs.ServiceName(prefix)
+	}
+	return status.Some(names)
+}
+
+// shortNames returns what turns "lb1 pools.cfg" into "lb1" in a text, unless that machine has several files. The status keeps the long
+// names, which are part of its JSON.
+func shortNames(all []status.Balancer) *strings.Replacer {
+	files := map[string]string{}
+	hasSeveral := map[string]bool{}
+	for _, b := range all {
+		if file, isKnown := files[b.Name]; isKnown && file != b.Config {
+			hasSeveral[b.Name] = true
+		}
+		files[b.Name] = b.Config
+	}
+	var pairs []string
+	for _, b := range all {
+		name := b.String() // Replacing it by itself protects it from a name that it ends with.
+		if !hasSeveral[b.Name] {
+			name = b.Name
+		}
+		pairs = append(pairs, b.String(), name)
+	}
+	return strings.NewReplacer(pairs...)
 }
 
 // silentSince returns when a silent load balancer has reported last; zero if it reports, or if the node does not remember.

@@ -5,10 +5,8 @@ import (
 	"compress/gzip"
 	"context"
 	_ "embed"
-	"flag"
 	"fmt"
 	"io"
-	"net/http/httptest"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -243,6 +241,22 @@ func TestAccessible(t *testing.T) {
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	showFleet(t, nodetest.NewClient(t, n.URL()))
 	showRoutes(t, nodetest.NewClient(t, n.URL()))
+	for _, service := range numbered("s", 12) { // With them, problems and services fold.
+		nodetest.Set(t, nodetest.NewClient(t, n.URL()), "/"+service+"/bad name", "10.0.3.1:80")
+	}
+	b := open(t, n.URL())
+	wide, narrow := "light", "dark"
+	for _, path := range []string{"/", "/ui/host?key=/mail/mx1", "/ui/edit?key=/mail/mx1", "/ui/change?do=drain-machine&key=/mail/mx1"} {
+		b.do(chromedp.Navigate(n.URL() + path))
+		b.isAccessible(wide, narrow)
+		wide, narrow = narrow, wide
+	}
+}
+
+// isAccessible asks axe, with a color scheme for each width.
+func (b *tab) isAccessible(wide, narrow string) {
+	t := b.t
+	t.Helper()
 	unzipped, err := gzip.NewReader(bytes.NewReader(axe))
 	if err != nil {
 		t.Fatal(err)
@@ -251,23 +265,7 @@ func TestAccessible(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, service := range []string{"a", "b"} { // With them the others fold.
-		nodetest.Set(t, nodetest.NewClient(t, n.URL()), "/"+service+"/bad name", "10.0.3.1:80")
-	}
-	b := open(t, n.URL())
-	wide, narrow := "light", "dark"
-	for _, path := range []string{"/", "/ui/host?key=/mail/mx1", "/ui/edit?key=/mail/mx1", "/ui/change?do=drain-machine&key=/mail/mx1"} {
-		b.do(chromedp.Navigate(n.URL() + path))
-		eval[any](b, string(source)+"; null")
-		b.isAccessible(wide, narrow)
-		wide, narrow = narrow, wide
-	}
-}
-
-// isAccessible asks axe, which the page has to have, with a color scheme for each width.
-func (b *tab) isAccessible(wide, narrow string) {
-	t := b.t
-	t.Helper()
+	eval[any](b, string(source)+"; null")
 	for width, scheme := range map[int64]string{1280: wide, 360: narrow} {
 		b.do(chromedp.EmulateViewport(width, 800), colorScheme(scheme))
 		for _, violation := range eval[[]string](b, `axe.run().then(r => r.violations.map(v => v.help + ": " + v.nodes.map(n => n.html).join(" ")))`) {
@@ -279,10 +277,11 @@ func (b *tab) isAccessible(wide, narrow string) {
 	}
 }
 
-// colorScheme has the browser show pages light or dark.
+// colorScheme has the browser show pages light or dark, without a transition.
 func colorScheme(value string) chromedp.Action[chromedp.Void] {
 	return func(ctx context.Context, t *chromedp.Target) (chromedp.Void, error) {
-		_, err := cdp.Call(ctx, t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: value}}})
+		features := []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: value}, {Name: "prefers-reduced-motion", Value: "reduce"}}
+		_, err := cdp.Call(ctx, t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: features})
 		return chromedp.Void{}, err
 	}
 }
@@ -325,24 +324,6 @@ func showFleet(t *testing.T, c *client.Client) {
 	}
 	nodetest.Set(t, c, "/mail/mx1", "10.0.1.21:25")
 	nodetest.Set(t, c, "/mail/mx2", "10.0.2.21:25")
-}
-
-// screenshot is set by `make screenshots`.
-var screenshot = flag.String("page.screenshot", os.DevNull, "the file that gets a picture of the page, in WebP")
-
-// TestScreenshot takes the picture for the README.
-func TestScreenshot(t *testing.T) {
-	testenv.Long(t)
-	p, _ := quickStart(t)
-	server := httptest.NewServer(p)
-	t.Cleanup(server.Close)
-	b := open(t, serveUI(t, server.URL))
-	b.do(chromedp.EmulateViewport(1160, 700, chromedp.EmulateScale(2)))
-	b.sees("live", "Requests succeed. Both", "valid until", "Settings")
-	eval[any](b, `document.getElementById("session").textContent = "read-only"`) // The fixture has no tokens.
-	if err := os.WriteFile(*screenshot, b.picture(), 0o644); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // picture returns the whole page in WebP.

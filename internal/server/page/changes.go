@@ -9,10 +9,10 @@ import (
 // maxChanges is how many elements one event changes: few enough that the browser can answer its user in between.
 const maxChanges = 50
 
-// changesOf returns the texts of the events that have htmx turn one view into another. Rows keep their order, since those of both are
+// changesOf returns the texts of the events that have htmx turn one view into another. Items keep their order, since those of both are
 // sorted in the same way.
 func changesOf(from, to *view) []string {
-	if from == nil || !slices.EqualFunc(from.tables, to.tables, func(a, b table) bool { return a.id == b.id }) {
+	if from == nil || !slices.EqualFunc(from.blocks, to.blocks, func(a, b block) bool { return a.id == b.id }) {
 		return []string{partial("fleet", "innerMorph", to.html())}
 	}
 	var all []string
@@ -21,11 +21,13 @@ func changesOf(from, to *view) []string {
 			all = append(all, partial(after.id, "outerMorph", after.html))
 		}
 	}
-	replace(from.summary, to.summary)
-	for i, t := range to.tables {
-		replace(from.tables[i].caption, t.caption)
-		replace(from.tables[i].head, t.head)
-		all = append(all, rowChanges(from.tables[i], t)...)
+	for i, after := range to.blocks {
+		before := from.blocks[i]
+		replace(before.lead, after.lead)
+		for j, part := range after.parts {
+			replace(before.parts[j], part)
+		}
+		all = append(all, itemChanges(before, after)...)
 	}
 	var events []string
 	for some := range slices.Chunk(all, maxChanges) {
@@ -34,11 +36,11 @@ func changesOf(from, to *view) []string {
 	return events
 }
 
-// rowChanges returns the changes of the rows of a table.
-func rowChanges(from, to table) []string {
-	before := make(map[string]element, len(from.rows))
-	for _, row := range from.rows {
-		before[row.id] = row
+// itemChanges returns the changes of the items of a block.
+func itemChanges(from, to block) []string {
+	before := make(map[string]element, len(from.items))
+	for _, item := range from.items {
+		before[item.id] = item
 	}
 	var all, added []string
 	place, swap := to.id, "afterbegin" // of the added ones
@@ -48,23 +50,23 @@ func rowChanges(from, to table) []string {
 			added = nil
 		}
 	}
-	for _, row := range to.rows {
-		old, there := before[row.id]
+	for _, item := range to.items {
+		old, there := before[item.id]
 		if !there {
-			added = append(added, row.html)
+			added = append(added, item.html)
 			continue
 		}
 		insert()
-		if old != row {
-			all = append(all, partial(row.id, "outerMorph", row.html))
+		if old != item {
+			all = append(all, partial(item.id, "outerMorph", item.html))
 		}
-		delete(before, row.id)
-		place, swap = row.id, "afterend"
+		delete(before, item.id)
+		place, swap = item.id, "afterend"
 	}
 	insert()
-	for _, row := range from.rows {
-		if _, gone := before[row.id]; gone {
-			all = append(all, partial(row.id, "delete", ""))
+	for _, item := range from.items {
+		if _, gone := before[item.id]; gone {
+			all = append(all, partial(item.id, "delete", ""))
 		}
 	}
 	return all

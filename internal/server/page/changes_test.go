@@ -14,10 +14,10 @@ import (
 
 var (
 	change = regexp.MustCompile(`(?s)<hx-partial hx-target="#(\w+)" hx-swap="(\w+)">(.*?)</hx-partial>`)
-	rowID  = regexp.MustCompile(`<tr id="(\w+)">`)
+	rowID  = regexp.MustCompile(`<li id="(\w+)">`)
 )
 
-// apply does to the rows of a table what htmx does with the events.
+// apply does to the items of a block what htmx does with the events.
 func apply(t *rapid.T, rows, events []string) []string {
 	for _, event := range events {
 		// htmx finds all places of an event before it changes the first one.
@@ -41,29 +41,29 @@ func apply(t *rapid.T, rows, events []string) []string {
 	return rows
 }
 
-// The events turn the rows of one view into those of any other.
+// The events turn the items of one view into those of any other.
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		keys := rapid.SliceOfDistinct(rapid.StringMatching(`[a-d]{1,3}`), rapid.ID[string])
-		tableOf := func(name string) table {
+		blockOf := func(name string) block {
 			all := keys.Draw(t, name)
 			slices.Sort(all)
-			body := table{id: "body"}
+			body := block{id: "body"}
 			for _, key := range all {
-				body.rows = append(body.rows, element{key, `<tr id="` + key + `">` + rapid.StringMatching("[01]").Draw(t, key) + "</tr>"})
+				body.items = append(body.items, element{key, `<li id="` + key + `">` + rapid.StringMatching("[01]").Draw(t, key) + "</li>"})
 			}
 			return body
 		}
-		from, to := tableOf("from"), tableOf("to")
+		from, to := blockOf("from"), blockOf("to")
 		var shown, want []string
-		for _, row := range from.rows {
+		for _, row := range from.items {
 			shown = append(shown, row.html)
 		}
-		for _, row := range to.rows {
+		for _, row := range to.items {
 			want = append(want, row.html)
 		}
-		events := changesOf(&view{tables: []table{from}}, &view{tables: []table{to}})
+		events := changesOf(&view{blocks: []block{from}}, &view{blocks: []block{to}})
 		if got := apply(t, shown, events); !slices.Equal(got, want) {
 			t.Fatalf("got %q, want %q, by %q", got, want, events)
 		}

@@ -23,7 +23,7 @@ import (
 
 // A hostView is what a viewer sees of one host.
 type hostView struct {
-	hostRow
+	tile
 	// MayDrain is true if the rules let the viewer drain and undrain the host.
 	MayDrain bool
 	// MayDrainMachine is true if they let the viewer drain and undrain all hosts of its machine.
@@ -34,8 +34,6 @@ type hostView struct {
 	TTL, Renewer string
 	// IsLast is true if no other host of the service works.
 	IsLast bool
-	// IsFree is true if it is drained, and no load balancer uses it any more.
-	IsFree bool
 	// IsWholeMachine is true if it is drained together with its machine.
 	IsWholeMachine bool
 	// Notes say what has happened to the host.
@@ -93,14 +91,14 @@ func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	view.MayDrain = mayWrite(r, drain.Key(key))
 	s, h := l.host(key)
 	if s == nil {
-		view.Path, view.State = key, hoststate.WordGone
+		view.tile = tile{Path: key, State: hoststate.WordGone, Tone: toneIdle}
 		return view, len(view.Notes) > 0
 	}
 	entry, hasEntry := s.Entries[h.Name]
 	_, hasMark := s.Marks.Find(key, l.at)
-	view.hostRow = l.rowOf(s, h)
+	view.tile = l.tileOf(l.service(s), h)
 	view.IsLast = s.AreLast([]string{h.Name}, l.at)
-	view.IsFree, view.IsWholeMachine = h.IsDrained && l.snap.IsSafeToStop(key), h.IsDrained && !hasMark
+	view.IsWholeMachine = h.IsDrained && !hasMark
 	view.MayDrainMachine = h.Machine != "" && mayWrite(r, drain.Key(h.Machine))
 	if view.IsWholeMachine {
 		view.MayDrain = view.MayDrainMachine

@@ -29,9 +29,12 @@ type look struct {
 	status   *status.Status
 	names    *strings.Replacer // see [shortNames]
 	summary  summary
-	services []*status.Service // those with a problem first, unused ones last
-	// balancers has no rows if there are none.
-	balancers, nodes table
+	problems problems
+	services []*service // sorted by prefix
+	frames   []frame
+	events   []event
+	// balancers has no items if there are none.
+	balancers, nodes block
 }
 
 // look returns what the registry has now.
@@ -56,14 +59,22 @@ func (p *Page) look() *look {
 func (p *Page) newLook(now time.Time) *look {
 	l := &look{id: strconv.FormatUint(rand.Uint64(), 36), at: now, snap: &snapshot.Snapshot{At: now, Routes: &snapshot.Routes{}}}
 	notReady := p.opts.Ready()
+	source := p.source()
 	if notReady == nil {
-		l.snap, _ = p.source().Read(context.Background()) // A store never fails.
+		l.snap, _ = source.Read(context.Background()) // A store never fails.
+		l.frames = p.history.until(context.Background(), now, source.Elsewhere)
+		l.events = p.recentEvents(l.snap)
 	}
 	l.status = p.judge.Status(l.snap, p.cluster(notReady))
 	l.names = shortNames(l.status.Balancers)
-	l.summary = newSummary(l.status, l.names, notReady != nil)
-	l.services = slices.SortedStableFunc(slices.Values(l.status.Services), func(a, b *status.Service) int { return urgencyOf(b) - urgencyOf(a) })
-	l.balancers, l.nodes = p.balancerTable(l), p.nodeTable(l)
+	for _, s := range l.status.Services {
+		l.services = append(l.services, newService(s, now))
+	}
+	incidents := l.status.Incidents()
+	l.summary = newSummary(l, incidents, notReady != nil)
+	l.problems = newProblems(incidents, l.names)
+	l.balancers = p.balancerBlock(l)
+	l.nodes = p.nodeBlock(l)
 	return l
 }
 
@@ -86,20 +97,17 @@ func (p *Page) cluster(notReady error) status.Cluster {
 	return status.Cluster{Nodes: []status.Node{own}}
 }
 
-// urgencyOf orders services; a greater one comes first. It is positive for one with a problem.
-func urgencyOf(s *status.Service) int {
-	if s.IsUnused && s.Worst == status.OK {
-		return -1
-	}
-	return s.Worst.Rank()
-}
-
 // host returns the host of a key and its service; nil if there is no such host.
 func (l *look) host(key string) (*snapshot.Service, *hoststate.Summary) {
 	if s, name := l.snap.ServiceOf(key); s != nil && s.Host(name) != nil {
 		return s, s.Host(name)
 	}
 	return nil, nil
+}
+
+// service returns the verdict on a service of the snapshot.
+func (l *look) service(of *snapshot.Service) *service {
+	return l.services[slices.Index(l.snap.Services, of)]
 }
 
 // lookAgain has the next look show what a viewer has just changed.

@@ -1,5 +1,5 @@
-// Package page serves the web page that shows the fleet: the hosts of each service, which balancers serve them, and the nodes. It works
-// without JavaScript. With it the page follows all changes, by one stream of events for each tab.
+// Package page serves the status page: the verdict, the problems, and a picture of how visitors get to the hosts. It works without
+// JavaScript. With it the page follows all changes, by one stream of events for each tab.
 package page
 
 import (
@@ -49,7 +49,8 @@ type Options struct {
 // Page serves / for browsers, and everything below /ui.
 type Page struct {
 	http.Handler
-	opts Options
+	opts    Options
+	history history
 
 	mu     sync.Mutex // guards the fields below
 	store  *snapshot.Store
@@ -62,9 +63,10 @@ type Page struct {
 //go:embed assets
 var assets embed.FS
 
-// New returns the page of a node.
+// New returns the page of a node. Its graphs need [Page.Run].
 func New(o Options) *Page {
 	p := &Page{opts: o, store: snapshot.NewStore(o.Store, o.Secret)}
+	p.history.source = snapshot.Source{Store: snapshot.NewStore(o.Store, o.Secret), Reports: string(o.Reports)}
 	p.forget = time.AfterFunc(keepFor, p.forgetAll)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", p.show)
@@ -125,7 +127,7 @@ func (p *Page) show(w http.ResponseWriter, r *http.Request) {
 	l, query := p.look(), strings.TrimSpace(r.FormValue("q"))
 	v := p.view(l, query, p.permissions(r, l))
 	top := execute("top", map[string]any{
-		"Events": "ui/events?" + url.Values{"from": {v.id}, "q": {query}}.Encode(), "Query": query, "Title": l.summary.Title(),
+		"Events": "ui/events?" + url.Values{"from": {v.id}, "q": {query}}.Encode(), "Query": query, "Title": l.summary.verdict().Title,
 		"Time": l.at.UTC().Format(time.TimeOnly), "Session": p.session(r),
 	})
 	answer(w, http.StatusOK, top+v.html()+execute("bottom", nil))

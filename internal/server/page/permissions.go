@@ -56,22 +56,11 @@ func (p *Page) permissions(r *http.Request, l *look) permissions {
 	for _, s := range l.services {
 		offer(may.add, s.Prefix, anyHostKey(s.Prefix))
 	}
-	for _, problem := range l.summary.Problems {
+	for _, problem := range l.problems.Shown {
 		if problem.Absence != "" {
 			offer(may.forget, problem.Absence, p.forgetKey(problem.Absence))
 		}
 	}
 	may.id = idOf(strings.Join(keys, "\x00"))
 	return may
-}
-
-// restrict returns a copy of a summary without the Forget buttons that the viewer may not use.
-func (may permissions) restrict(s summary) *summary {
-	s.Problems = slices.Clone(s.Problems)
-	for i, problem := range s.Problems {
-		if !may.forget[problem.Absence] {
-			s.Problems[i].Absence = ""
-		}
-	}
-	return &s
 }

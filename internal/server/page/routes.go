@@ -1,58 +1,71 @@
 package page
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/route"
 )
 
-// maxRoutes is how many routes a view has, and maxFoundRoutes how many with a search.
-const maxRoutes, maxFoundRoutes = 20, 200
+// A lane is the routes that have one target.
+type lane struct {
+	// Names are the first of them, and More is how many others there are.
+	Names []routeName
+	More  int
 
-// A routeRow is what the page shows of one side of a route.
-type routeRow struct {
-	status.Side
-	id                   string
-	Name, Health, Note   string
-	Certificate, Issuer  string
-	FromHost, HasProblem bool
+	sides  []status.Side // An invalid route has one that is empty.
+	health status.Health // the worst
 }
 
-// routeTable renders the first routes that a search finds. It has no rows if there are none.
-func (l *look) routeTable(query string) table {
-	var rows []routeRow
-	most := maxRoutes
-	if query != "" {
-		most = maxFoundRoutes
-	}
-	query = strings.ToLower(query)
-	found, byHealth := 0, map[string]int{}
+// A routeName is what the page shows of a route.
+type routeName struct {
+	Name string
+	// Health and Note are empty if there is nothing to say.
+	Health, Note string
+	Tone         tone
+	FromHost     bool
+	Certificate  certificate
+}
+
+// A certificate is the HTTPS of a route. It is zero without one.
+type certificate struct {
+	State, Issuer string
+	Tone          tone
+}
+
+// lanes groups the routes that a lower-case search finds, the worst first. Each lane names at most so many.
+func (l *look) lanes(query string, most int) (all []*lane) {
+	byTarget := map[route.Target]*lane{}
 	for i := range l.status.Routes {
 		r := &l.status.Routes[i]
-		if !hasText(r, query) {
+		if query != "" && !hasText(r, query) {
 			continue
 		}
-		byHealth[healthWord(r.Health)]++
-		if found++; found <= most {
-			rows = append(rows, l.routeRows(r)...)
+		one := byTarget[r.Shown()]
+		if one == nil {
+			one = l.newLane(r)
+			byTarget[r.Shown()] = one
+			all = append(all, one)
+		}
+		if len(one.Names) < most {
+			one.Names = append(one.Names, l.nameOf(r))
+		} else {
+			one.More++
 		}
 	}
-	about := text.Counts(byHealth, string(status.OK))
-	if found > most {
-		about += fmt.Sprintf("; %d are not shown: use the search", found-most)
-	}
-	return newTable("routes", "routes", caption{Name: "Routes", About: about}, rows, renderRow)
+	return all
 }
 
-func healthWord(h status.Health) string {
-	if h == status.NoBalancer {
-		return "no load balancer"
+func (l *look) newLane(worst *status.Route) *lane {
+	one := &lane{sides: l.status.SidesOf(worst), health: worst.Health}
+	if len(one.sides) == 0 {
+		one.sides = []status.Side{{}}
 	}
-	return string(h)
+	slices.SortStableFunc(one.sides, func(a, b status.Side) int { return b.Share - a.Share })
+	return one
 }
 
 // hasText reports whether a route's name, health or service has a text in lower case.
@@ -63,30 +76,26 @@ func hasText(r *status.Route, query string) bool {
 	})
 }
 
-// routeRows returns a row for each side of a route, and one if it has none.
-func (l *look) routeRows(r *status.Route) (rows []routeRow) {
-	sides := l.status.SidesOf(r)
-	if len(sides) == 0 {
-		sides = []status.Side{{}}
+func (l *look) nameOf(r *status.Route) routeName {
+	name := routeName{Name: string(r.Name), Tone: tones[r.Health], FromHost: r.FromHost}
+	if r.Health != status.OK && !r.IsHealthOfSite { // The certificate says that.
+		name.Health = healthWord(r.Health)
+		name.Note = l.names.Replace(r.Note)
 	}
-	for i, side := range sides {
-		row := routeRow{Side: side, Name: string(r.Name), Health: healthWord(r.Health), FromHost: r.FromHost}
-		row.HasProblem = r.Note != "" || r.IsHealthOfSite
-		if i == 0 {
-			row.Note = l.names.Replace(r.Note)
-		}
-		if i == 0 && r.Site != nil {
-			row.Certificate = certificateOf(r.Site)
-			row.Issuer = r.Site.Issuer
-		}
-		row.id = idOf(fmt.Sprint("route ", r.Name, " ", r.Rank(), " ", i)) // A row never moves.
-		rows = append(rows, row)
+	if r.Site != nil {
+		name.Certificate = certificate{State: stateOf(r.Site), Issuer: r.Site.Issuer, Tone: siteTones[r.Site.State]}
 	}
-	return rows
+	return name
 }
 
-// certificateOf returns the state of a certificate with its last day.
-func certificateOf(s *status.Site) string {
+// siteTones has the states of certificates that need an operator.
+var siteTones = map[status.SiteState]tone{
+	status.SiteFailed: toneWarn, status.SiteMissing: toneWarn, status.SiteRevoked: toneWarn, status.SiteOverdue: toneWarn,
+	status.SiteUntrusted: toneWarn, status.SiteExpired: toneOutage,
+}
+
+// stateOf returns the state of a certificate with its last day.
+func stateOf(s *status.Site) string {
 	day := s.Expires.UTC().Format(time.DateOnly)
 	switch {
 	case s.Expires.IsZero() || s.State == status.SiteOff:
@@ -97,4 +106,13 @@ func certificateOf(s *status.Site) string {
 		return "expired on " + day
 	}
 	return string(s.State) + ", expires " + day
+}
+
+// countRoutes returns a text such as "3 ok, 1 outage".
+func countRoutes(all []status.Route) string {
+	byHealth := map[string]int{}
+	for i := range all {
+		byHealth[healthWord(all[i].Health)]++
+	}
+	return text.Counts(byHealth, string(status.OK))
 }

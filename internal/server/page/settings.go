@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/setting"
 )
 
@@ -17,7 +18,7 @@ func (l *look) settingsOf(s *status.Service) string {
 	}
 	services := s.Names
 	if len(services) == 0 {
-		services = []string{serviceName(s.Prefix)}
+		services = []string{dirs.ServiceName(s.Prefix)}
 	}
 	var all []string
 	for _, service := range services {

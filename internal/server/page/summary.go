@@ -2,21 +2,20 @@ package page
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
-	"strings"
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/hoststate"
 )
 
-// maxProblems is how many problems the page names. One fault often makes many.
-const maxProblems = 12
-
-// A summary is what stands above the tables: whether visitors get answers, and what is not as it should be.
+// A summary is the top of the page: whether all is well, with the figures of all services.
 type summary struct {
-	Problems []problem
-	More     int // problems that are not named
+	health   status.Health
+	problems string   // how many; empty for none
+	worst    string   // the headline of the worst one
+	failing  []string // the routes with an outage, or else the services
 
 	balancers     int  // that report
 	known, served int  // hosts
@@ -25,21 +24,17 @@ type summary struct {
 	servesNothing bool
 	hasExpired    bool // whether some certificate has: no counter sees the visitors who refuse it
 	isBlind       bool // whether nothing is known of some service, since its load balancers do not tell or the node is not ready
+
+	traffic hoststate.Traffic
+	hosts   status.HostCount // of the services that are in use
 }
 
-// A problem is one with the address of the place where one sees more.
-type problem struct {
-	Text, Link string
-	IsOutage   bool
-	// Absence is the key that says that a balancer is missing, or the prefix of missing hosts; empty for other problems.
-	Absence string
-}
-
-func newSummary(verdict *status.Status, names *strings.Replacer, isBlind bool) summary {
-	s := summary{isBlind: isBlind, servesNothing: verdict.ServesNothing(), More: max(len(verdict.Problems)-maxProblems, 0)}
-	for _, p := range verdict.Problems[:len(verdict.Problems)-s.More] {
-		p.Text = names.Replace(p.Text)
-		s.Problems = append(s.Problems, newProblem(p))
+func newSummary(l *look, incidents []status.Incident, isBlind bool) summary {
+	verdict := l.status
+	s := summary{health: verdict.Health, isBlind: isBlind, servesNothing: verdict.ServesNothing(), failing: failingNames(verdict)}
+	s.problems = status.CountIncidents(incidents)
+	if len(incidents) > 0 {
+		s.worst = l.names.Replace(incidents[0].Headline())
 	}
 	s.hasExpired = slices.ContainsFunc(verdict.Sites, func(site status.Site) bool { return site.State == status.SiteExpired })
 	for _, b := range verdict.Balancers {
@@ -47,55 +42,89 @@ func newSummary(verdict *status.Status, names *strings.Replacer, isBlind bool) s
 			s.balancers++
 		}
 	}
-	for _, one := range verdict.Services {
-		s.known += len(one.Of.Entries)
-		s.isDivided = s.isDivided || one.Reporting > 0 && one.Reporting < s.balancers
-		s.isBlind = s.isBlind || one.Reporting == 0 && (one.Balancers > 0 || s.balancers < len(verdict.Balancers))
-		for i := range one.Of.Hosts {
-			s.served += min(one.Of.Serving(one.Of.Hosts[i].Name), 1)
-		}
-		if !one.IsUnused {
-			s.evidence.add(one.Of)
-		}
+	for _, one := range l.services {
+		s.add(one, len(verdict.Balancers))
 	}
 	return s
 }
 
-func newProblem(of status.Problem) problem {
-	p, subject := problem{Text: of.Text, IsOutage: of.Severity == status.Outage, Link: "#nodes"}, url.QueryEscape(of.Subject)
-	switch of.Kind {
-	case status.OfSilentBalancer:
-		p.Link, p.Absence = "ui/balancer?key="+subject, of.Subject
-	case status.OfBalancer:
-		p.Link = "#balancersc"
-	case status.OfService:
-		p.Link = "ui?q=" + subject + "%2F#" + idOf(of.Subject) + "c"
-	case status.OfHost:
-		p.Link = "ui/host?key=" + subject
-	case status.OfMissingHost, status.OfLostHosts:
-		p.Link, p.Absence = "ui/host?key="+subject, of.Service
-	case status.OfRoute, status.OfSite:
-		p.Link = "ui?q=" + subject + "#routesc"
+func (s *summary) add(one *service, allBalancers int) {
+	s.known += len(one.Of.Entries)
+	s.isDivided = s.isDivided || one.Reporting > 0 && one.Reporting < s.balancers
+	s.isBlind = s.isBlind || one.Reporting == 0 && (one.Balancers > 0 || s.balancers < allBalancers)
+	for i := range one.Of.Hosts {
+		s.served += min(one.Of.Serving(one.Of.Hosts[i].Name), 1)
+	}
+	if one.IsUnused {
+		return
+	}
+	s.evidence.add(one.Of)
+	for b := range one.Of.Reporting {
+		s.traffic.Add(b)
+	}
+	if one.Reporting > 0 {
+		s.hosts.Healthy += one.hosts.Healthy
+		s.hosts.All += one.hosts.All
+	}
+}
+
+// failingNames returns the names of the routes with an outage, or else those of the services.
+func failingNames(verdict *status.Status) (names []string) {
+	for i := range verdict.Routes {
+		if verdict.Routes[i].Health == status.Outage {
+			names = append(names, string(verdict.Routes[i].Name))
+		}
+	}
+	if names != nil {
+		return names
+	}
+	for _, one := range verdict.Services {
+		if one.Health == status.Outage {
+			names = append(names, dirs.ServiceName(one.Prefix))
+		}
+	}
+	return names
+}
+
+// A verdict is the page's first line.
+type verdict struct {
+	Tone                  tone
+	Word, Sentence, Title string
+}
+
+// verdict is green only while load balancers are known to serve hosts.
+func (s *summary) verdict() verdict {
+	v := verdict{Tone: tones[s.health], Sentence: s.sentence()}
+	switch {
+	case s.health == status.Outage:
+		v.Word = "Outage"
+	case s.health == status.Unknown || s.isBlind:
+		v.Word = "Unknown"
+		v.Tone = toneUnknown
+	case s.health == status.Degraded:
+		v.Word = "Degraded"
+	case s.served == 0 || s.servesNothing:
+		v.Word = "No problems"
+		v.Tone = toneIdle
 	default:
+		v.Word = "All is well"
 	}
-	return p
+	detail := v.Sentence
+	if !s.health.IsWell() {
+		detail = s.worst
+	}
+	v.Title = text.Printable(v.Word + ": " + detail + " - Rollcall")
+	return v
 }
 
-// IsOutage tells whether visitors of some service get no answers. Then the first problem is the page's first line.
-func (s *summary) IsOutage() bool { return len(s.Problems) > 0 && s.Problems[0].IsOutage }
-
-// Title is the page's first line, for the browser's tab.
-func (s *summary) Title() string {
-	if s.IsOutage() {
-		return text.Printable(s.Problems[0].Text) + " - Rollcall"
-	}
-	return text.Printable(s.Sentence()) + " - Rollcall"
-}
-
-// Sentence is the page's first line when no outage is known. It says that visitors get answers only if balancers have counted some.
-func (s *summary) Sentence() string {
+// sentence says that visitors get answers only if load balancers have counted some.
+func (s *summary) sentence() string {
 	first := s.evidence.sentence() + " "
 	switch {
+	case s.health == status.Outage && s.failing != nil:
+		first = "Requests to " + status.Some(s.failing) + " fail. "
+	case s.health == status.Outage:
+		first = "Requests fail. "
 	case s.isBlind:
 		first = "Traffic status is unknown. "
 	case s.hasExpired:
@@ -109,8 +138,8 @@ func (s *summary) Sentence() string {
 	}
 	hosts := text.Count(s.served, "host")
 	switch n := s.balancers; {
-	case len(s.Problems) > 0:
-		return first + text.Count(len(s.Problems)+s.More, "problem") + "."
+	case s.problems != "":
+		return first + s.problems + "."
 	case n == 0:
 		return first + "No load balancer is reporting."
 	case n == 1:
@@ -122,4 +151,24 @@ func (s *summary) Sentence() string {
 	default:
 		return first + fmt.Sprintf("All %d load balancers serve the same %s.", n, hosts)
 	}
+}
+
+// figures are those of some services in the last minute. Each is empty if it is unknown.
+type figures struct {
+	Rate, Errors, Hosts string
+	HasErrors, IsPart   bool
+}
+
+func newFigures(counted hoststate.Traffic) figures {
+	return figures{Rate: counted.Rate(), Errors: counted.ErrorShare(), HasErrors: counted.HasErrors()}
+}
+
+func (s *summary) block() block {
+	all := newFigures(s.traffic)
+	all.IsPart = s.evidence.counted && s.evidence.uncounted
+	if s.evidence.services > 0 || s.hosts.All > 0 {
+		all.Hosts = s.hosts.String()
+	}
+	parts := []element{newElement("verdict", "summary", s.verdict()), newElement("figures", "figures", all)}
+	return block{id: "top", class: "top", parts: parts}
 }

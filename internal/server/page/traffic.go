@@ -3,6 +3,7 @@ package page
 import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/traffic"
 )
@@ -24,7 +25,7 @@ func (e *evidence) add(s *snapshot.Service) {
 	e.services++
 	idle, answering := s.CountVerdicts(traffic.Idle), s.CountVerdicts(traffic.Answering)
 	if answering > 0 && answering+idle == running {
-		e.answering = append(e.answering, serviceName(s.Prefix))
+		e.answering = append(e.answering, dirs.ServiceName(s.Prefix))
 	}
 	e.counted, e.uncounted, e.busy = e.counted || uncounted < running, e.uncounted || uncounted > 0, e.busy || idle+uncounted < running
 	e.connecting, e.degraded = e.connecting || s.CountVerdicts(traffic.Connecting) > 0, e.degraded || s.CountVerdicts(traffic.Degraded) > 0

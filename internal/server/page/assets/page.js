@@ -1,4 +1,6 @@
-// Says whether the page follows the registry, and lets the browser answer its user between two events.
+// Says whether the page follows the registry, lets the browser answer its user between two events, and copies commands.
+htmx.config.morphIgnore.push("open"); // Details stay as the reader has left them.
+
 const fresh = document.getElementById("fresh");
 const stale = document.getElementById("stale");
 let title = document.title;
@@ -6,7 +8,7 @@ let latest = Date.now();
 
 function fail(reason) {
   fresh.textContent = "no response since " + new Date(latest).toISOString().slice(11, 19) + " UTC";
-  fresh.classList.add("warn");
+  fresh.className = "mark warn";
   stale.textContent = reason + " The data below may be stale.";
   document.title = reason + " - Rollcall";
 }
@@ -20,7 +22,7 @@ function lost() {
 function alive() {
   latest = Date.now();
   fresh.textContent = "live";
-  fresh.classList.remove("warn");
+  fresh.className = "mark ok";
   stale.textContent = "";
   document.title = title;
 }
@@ -42,6 +44,15 @@ document.addEventListener("htmx:sse:before:message", (event) => {
 document.addEventListener("htmx:sse:after:message", () => {
   const summary = document.getElementById("summary"); // A host's page has none.
   if (summary) document.title = title = summary.dataset.title;
+});
+
+// Without TLS a page has no navigator.clipboard, but it may copy its selection.
+document.addEventListener("click", ({ target }) => {
+  if (!target.matches(".copy")) return;
+  getSelection().selectAllChildren(target.previousElementSibling);
+  if (!document.execCommand("copy")) return;
+  target.textContent = "Copied";
+  setTimeout(() => (target.textContent = "Copy"), 2000);
 });
 
 // A node that hangs closes nothing. One that works sends something every 4 seconds.

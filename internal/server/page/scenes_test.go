@@ -1,0 +1,343 @@
+package page_test
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/drain"
+	"rollcall/internal/model/https"
+	"rollcall/internal/model/https/httpstest"
+	"rollcall/internal/model/reports"
+	"rollcall/internal/model/route"
+	"rollcall/internal/model/traffic"
+	"rollcall/internal/server/page"
+	"rollcall/internal/test/testenv"
+	"rollcall/lbsync/lbtest"
+	"rollcall/registry"
+)
+
+// A stage is a site with two load balancers, whose past is played in virtual time. Its methods do what lbsync would.
+type stage struct {
+	t        *testing.T
+	store    *registry.Store
+	page     *page.Page
+	services map[string]*stageService
+	served   map[https.Name]https.Served
+}
+
+type stageService struct {
+	// rate is the requests per second, and failing the part of them that fails.
+	rate, failing float64
+	hosts         []*stageHost
+}
+
+type stageHost struct {
+	name, addr string
+	// isOut is true if it gets no requests, and isLacking if it gets none from the second load balancer.
+	isOut, isLacking, isOutlier bool
+}
+
+var stageBalancers = []string{"vm6", "vm7"}
+
+// newStage must be called in a bubble. The site has a canary, and a second name with a service of its own.
+func newStage(t *testing.T, secret ...registry.Key) *stage {
+	t.Helper()
+	s := &stage{t: t, store: registry.New(registry.Options{}), services: map[string]*stageService{}, served: map[https.Name]https.Served{}}
+	var cluster status.Cluster
+	for i := 1; i <= 3; i++ {
+		cluster.Nodes = append(cluster.Nodes, status.Node{Name: fmt.Sprint("vm", i), URLs: []string{fmt.Sprintf("https://10.0.0.%d:4001", i)}})
+	}
+	s.page = page.New(page.Options{
+		Name: "vm1", Store: s.store, Reports: "/_lbsync", Secret: secret,
+		Ready: func() error { return nil }, Cluster: func() status.Cluster { return cluster },
+	})
+	go s.page.Run(t.Context())
+	s.set(https.EnabledKey, https.Yes)
+	s.set(https.EmailKey, "ops@example.com")
+	s.set(https.CAKey, "https://acme.example/directory")
+	s.addService("web", 180, "web1", "web2", "web3")
+	s.addService("web-next", 20, "web4")
+	s.addService("api", 64, "api1", "api2")
+	s.addSite("shop.example.com", "web=90 web-next=10")
+	s.addSite("api.example.com", "api")
+	return s
+}
+
+func (s *stage) set(key, value string) { set(s.t, s.store, key, value, 0) }
+
+func (s *stage) addService(name string, rate float64, hosts ...string) {
+	service := &stageService{rate: rate}
+	s.services[name] = service
+	for i, host := range hosts {
+		addr := fmt.Sprintf("10.%d.%d.%d:8080", len(s.services)/250+i/250*8, len(s.services)%250, 1+i%250)
+		service.hosts = append(service.hosts, &stageHost{name: host, addr: addr})
+		s.set("/services/"+name+"/"+host, addr)
+	}
+}
+
+func (s *stage) addSite(name https.Name, target string) {
+	cert := httpstest.NewCA("Let's Encrypt").Issue(time.Now(), time.Now().AddDate(0, 0, 90), string(name)).Stored(https.Origin{})
+	s.set(name.Key(https.IssuedDir), cert.Text())
+	s.set(route.Name(name).Key(), target)
+	s.served[name] = https.Served{ID: cert.ID()}
+}
+
+func (s *stage) drain(service string, host int) {
+	h := s.services[service].hosts[host]
+	h.isOut = true
+	s.set(drain.Key("/services/"+service+"/"+h.name), drain.Mark{By: "ci", Reason: "deploy", At: time.Now()}.Value())
+}
+
+func (s *stage) undrain(service string, host int) {
+	h := s.services[service].hosts[host]
+	h.isOut = false
+	if _, err := s.store.Delete(registry.Key(drain.Key("/services/"+service+"/"+h.name)), registry.DeleteOptions{}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// stop ends the application on a host, and its agent says so.
+func (s *stage) stop(service string, host int) {
+	h := s.services[service].hosts[host]
+	h.isOut = true
+	s.set("/services/"+service+"/"+h.name, fmt.Sprintf(`{"addr":%q,"state":"down","check":"connection refused"}`, h.addr))
+}
+
+// play lets some time pass, in which the load balancers report.
+func (s *stage) play(d time.Duration) {
+	const step = 30 * time.Second
+	for _, name := range stageBalancers {
+		s.report(name)
+	}
+	for ; d > 0; d -= step {
+		for _, name := range stageBalancers {
+			s.count(name)
+		}
+		time.Sleep(min(d, step))
+	}
+}
+
+func (s *stage) report(balancer string) {
+	routes := routeReport(balancer)
+	routes.RoutesOnly = true
+	routes.Services = nil
+	for _, name := range slices.Sorted(maps.Keys(s.services)) {
+		var hosts []string
+		for _, h := range s.services[name].hosts {
+			if h.isServedBy(balancer) {
+				hosts = append(hosts, fmt.Sprintf("%s %s up 0 %[2]s", h.name, h.addr))
+			}
+		}
+		text := strings.Replace(report(s.t, balancer, "/services/"+name, hosts...), `"x"`, `"`+name+`"`, 1)
+		s.set(reports.Dir("/_lbsync", "/services/"+name)+"/"+balancer, text)
+		routes.Services = append(routes.Services, name)
+		if hosts == nil {
+			routes.Unhealthy = append(routes.Unhealthy, name)
+		}
+	}
+	s.set(reports.Routes.Key("/_lbsync", routes.Header), routes.Text())
+	served := https.Report{Header: routes.Header, Sites: s.served}
+	s.set(reports.HTTPS.Key("/_lbsync", served.Header), served.Text())
+}
+
+func (h *stageHost) isServedBy(balancer string) bool {
+	return !h.isOut && (!h.isLacking || balancer == stageBalancers[0])
+}
+
+func (s *stage) count(balancer string) {
+	summary := traffic.Summary{Name: balancer, Config: "/etc/haproxy.cfg", Services: map[string]traffic.Service{}}
+	minutes := float64(time.Now().Unix()%3600) / 60
+	for name, service := range s.services {
+		phase := minutes + float64(len(name))
+		requests := service.rate * (1 + 0.14*math.Sin(phase/2) + 0.06*math.Sin(2.3*phase)) * 60 / float64(len(stageBalancers))
+		summary.Services[name] = service.counted(balancer, requests)
+	}
+	s.set(summary.Key("/_lbsync"), summary.Text())
+}
+
+func (s *stageService) counted(balancer string, requests float64) traffic.Service {
+	counts := func(n float64) traffic.Counts {
+		return traffic.Counts{Requests: int64(n), Failed: int64(n * s.failing)}
+	}
+	all := traffic.Service{Verdict: traffic.Answering, Seconds: 60, Counts: counts(requests), Hosts: map[netip.AddrPort]traffic.Host{}}
+	if s.failing > 0.6 {
+		all.Verdict = traffic.Failing
+	}
+	var serving []*stageHost
+	for _, h := range s.hosts {
+		switch {
+		case h.isOutlier:
+			outlier := traffic.Host{Counts: traffic.Counts{Requests: 12, Failed: 9}, Failing: true, Outlier: traffic.Errors}
+			all.Hosts[netip.MustParseAddrPort(h.addr)] = outlier
+		case h.isServedBy(balancer):
+			serving = append(serving, h)
+		}
+	}
+	for _, h := range serving {
+		all.Hosts[netip.MustParseAddrPort(h.addr)] = traffic.Host{Counts: counts(requests / float64(len(serving)))}
+	}
+	return all
+}
+
+// A scene is a state of the site, and what a person must be able to read of it without opening anything.
+type scene struct {
+	name string
+	play func(*stage)
+	want []string
+}
+
+var scenes = []scene{
+	{"healthy", func(s *stage) { s.play(16 * time.Minute) }, []string{
+		"All is well Requests succeed. Both load balancers serve the same 6 hosts.", "Errors 0% Healthy hosts 6 of 6",
+		"shop.example.com HTTPS valid until", "90% web ok 3 up", "10% web-next ok", "last 15 min",
+	}},
+	{"deploying", func(s *stage) {
+		s.set(route.Name("shop.example.com").Key(), "web=99 web-next=1")
+		s.services["web-next"].rate = 2
+		s.play(8 * time.Minute)
+		s.set(route.Name("shop.example.com").Key(), "web=90 web-next=10")
+		s.services["web-next"].rate = 20
+		s.play(4 * time.Minute)
+		s.drain("api", 0)
+		s.play(2 * time.Minute)
+		s.undrain("api", 0)
+		s.play(time.Minute)
+		s.drain("api", 1)
+		s.play(time.Minute)
+	}, []string{"All is well", "5 of 6", "drain by ci (deploy)", "safe to stop", "api1 undrained", "shop.example.com to web=90 web-next=10"}},
+	{"degraded", func(s *stage) {
+		s.set(route.Name("blog.example.com").Key(), "api")
+		s.play(13 * time.Minute)
+		s.set(https.Name("blog.example.com").Key(https.OrdersDir), https.Order{
+			CA: "https://acme.example/directory", Started: time.Now(), Ended: time.Now(), IsRefused: true, RetryAt: time.Now().Add(time.Hour),
+			Error: "urn:ietf:params:acme:error:dns: DNS problem: NXDOMAIN looking up A (https://acme.example/authz/8164)",
+			Cause: "blog.example.com has no DNS record; point it at the load balancers",
+		}.Text())
+		s.services["web"].hosts[1].isOutlier = true
+		s.services["web"].failing = 0.004
+		s.services["api"].hosts[1].isLacking = true
+		s.play(3 * time.Minute)
+	}, []string{
+		"Degraded Requests succeed. 3 problems.", "/services/web/web2: weight lowered", "registry drain /services/web/web2Copy",
+		"vm7 does not serve /services/api/api2", "vm7 differs from the registry", "load balancers that serve it: vm6", "an outlier",
+		"Failed to get an HTTPS certificate for blog.example.com. Likely cause: blog.example.com has no DNS record", "no acme.example",
+	}},
+	{"outage", func(s *stage) {
+		s.play(14 * time.Minute)
+		s.stop("api", 0)
+		s.stop("api", 1)
+		s.services["api"].failing = 1
+		s.play(2 * time.Minute)
+	}, []string{
+		"Outage Requests to api.example.com fail. 1 problem.", "Requests to /services/api fail: no host is in service",
+		"Cause: /services/api/api1, /services/api/api2: down according to its own health check (connection refused)",
+		"Start or repair the application on 10.0.3.1:8080, 10.0.3.2:8080", "registry hosts /services/apiCopy", "100% errors",
+	}},
+	{"large", func(s *stage) {
+		s.addService("cdn", 9000, numbered("edge", 1010)...)
+		s.addSite("cdn.example.com", "cdn")
+		for i := range 996 {
+			name := fmt.Sprintf("shop%03d", i)
+			s.addService(name, 3, numbered("app", 4)...)
+			s.addSite(https.Name(name+".example.com"), name)
+		}
+		time.Sleep(15 * time.Minute) // The routes are old.
+		s.play(2 * time.Minute)
+		s.drain("cdn", 12)
+		s.stop("cdn", 700)
+		s.stop("shop512", 0)
+		s.play(time.Minute)
+	}, []string{"2 problems", "4997 of 5000", "cdn/edge700: down", "shop512/app000: down", "edge012", "970 are not shown", "shop995 4 up"}},
+}
+
+func numbered(prefix string, n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("%s%03d", prefix, i))
+	}
+	return names
+}
+
+// serve plays the scene, and returns the URL of the page as it is at the end.
+func (s scene) serve(t *testing.T) string {
+	t.Helper()
+	var shown *page.Page
+	var html string
+	today := time.Now().Truncate(24 * time.Hour).Add(14 * time.Hour)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(today))
+		site := newStage(t)
+		s.play(site)
+		shown = site.page
+		html = get(t, shown, "/ui?readonly").Body.String()
+	})
+	return "http://" + lbtest.Serve(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/ui":
+			w.Header().Set("Content-Security-Policy", page.Policy)
+			_, _ = io.WriteString(w, html)
+		case "/ui/events":
+			keepAlive(w, r)
+		default:
+			shown.ServeHTTP(w, r)
+		}
+	}) + "/ui"
+}
+
+// keepAlive sends a stream without changes.
+func keepAlive(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	for ; r.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
+		_, _ = io.WriteString(w, "event: alive\n\n")
+		_ = http.NewResponseController(w).Flush()
+	}
+}
+
+// pictures is set by `make screenshots`.
+var pictures = flag.String("page.pictures", "", "the directory that gets pictures of each scene, in WebP")
+
+// Each scene says what is the matter, and axe finds nothing that keeps people from reading it, light or dark, on a desk or in a hand.
+func TestScenes(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	for _, s := range scenes {
+		t.Run(s.name, func(t *testing.T) {
+			b := open(t, s.serve(t))
+			b.sees(append(s.want, "live")...)
+			eval[any](b, `document.querySelectorAll("#services li:nth-child(n+61)").forEach(li => li.remove())`) // Too many for axe and WebP.
+			if *pictures != "" {
+				b.photograph(filepath.Join(*pictures, s.name))
+			}
+			b.isAccessible("light", "dark")
+		})
+	}
+}
+
+// photograph writes pictures of the page to files whose names begin alike.
+func (b *tab) photograph(prefix string) {
+	b.t.Helper()
+	eval[any](b, `document.getElementById("session").textContent = "read-only"`) // The stage has no tokens.
+	for _, screen := range []struct {
+		name, scheme string
+		width        int64
+	}{{"phone", "light", 390}, {"dark", "dark", 1240}, {"desktop", "light", 1240}} {
+		b.do(chromedp.EmulateViewport(screen.width, 700, chromedp.EmulateScale(1.5)), colorScheme(screen.scheme))
+		if err := os.WriteFile(prefix+"-"+screen.name+".webp", b.picture(), 0o644); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,202 @@
+package page
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"rollcall/internal/base/text"
+	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/pool"
+	"rollcall/internal/model/traffic"
+)
+
+// maxGone is how many hosts of a service are shown that are replaced, or of which only a drain is left.
+const maxGone = 20
+
+// A service is a verdict with the tones of its hosts.
+type service struct {
+	*status.Service
+	tones []tone // in the order of the hosts
+	// hosts counts as healthy those that the page shows in green.
+	hosts status.HostCount
+}
+
+func newService(of *status.Service, now time.Time) *service {
+	s := &service{Service: of, tones: make([]tone, len(of.Of.Hosts))}
+	for i := range of.Of.Hosts {
+		h := &of.Of.Hosts[i]
+		s.tones[i] = s.toneOf(h, now)
+		if s.tones[i] == toneOK {
+			s.hosts.Healthy++
+		}
+		if !s.isPast(h) {
+			s.hosts.All++
+		}
+	}
+	return s
+}
+
+// isPast reports whether a host is replaced, or only its drain is left.
+func (s *service) isPast(h *hoststate.Summary) bool {
+	isReplaced := h.State == hoststate.WordMissing && s.Of.Missing[h.Name].IsReplaced
+	return isReplaced || h.State == hoststate.WordGone && h.IsDrained && h.Addr == ""
+}
+
+func (s *service) toneOf(h *hoststate.Summary, now time.Time) tone {
+	hasFault := status.Fault(s.Of, h, now) != ""
+	switch {
+	case s.isPast(h), hasFault && s.IsUnused && s.Worst == status.OK:
+		return toneIdle
+	case hasFault && s.Worst == status.Outage, s.failsVisitors(h):
+		return toneOutage
+	case hasFault:
+		return toneWarn
+	case h.Word() == string(hoststate.Unknown):
+		return toneUnknown
+	case h.IsDrained, h.State == hoststate.WordDrain:
+		return toneDrain
+	case !status.IsFollowed(s.Of, h, now):
+		return toneWarn
+	case h.State == hoststate.WordUp && s.isServed(h):
+		return toneOK
+	}
+	return toneIdle
+}
+
+// isServed reports whether some running load balancer has a host in service.
+func (s *service) isServed(h *hoststate.Summary) bool {
+	return s.Of.Count(func(b *hoststate.Balancer) bool { return b.Runs() && b.Has(h.Name) }) > 0
+}
+
+// failsVisitors reports whether a host has a part in an outage, even if it passes its checks.
+func (s *service) failsVisitors(h *hoststate.Summary) bool {
+	return s.Worst == status.Outage && s.Of.Count(func(b *hoststate.Balancer) bool {
+		hasFailed := b.Traffic.Verdict == traffic.Hanging || b.Traffic.Partial || b.Traffic.Hosts[b.AddressOf(h)].Failed > 0
+		return b.Runs() && b.Traffic.FailsNow() && b.Has(h.Name) && hasFailed
+	}) > 0
+}
+
+// search returns the indexes of the hosts whose key, address, state, zone or machine has a lower-case text.
+func (s *service) search(query string) (found []int) {
+	has := func(text string) bool { return strings.Contains(strings.ToLower(text), query) }
+	for i := range s.Of.Hosts {
+		h := &s.Of.Hosts[i]
+		if query == "" || has(s.Of.Key(h.Name)) || has(h.Addr) || has(h.Word()) || has(h.Zone) || has(h.Machine) {
+			found = append(found, i)
+		}
+	}
+	return found
+}
+
+// mostUrgent returns at most so many of some hosts, in their order. Those with a fault are left out last, and those of [maxGone]
+// first, beginning with the oldest.
+func (s *service) mostUrgent(hosts []int, most int) []int {
+	var faulty, drained, others, past []int
+	for _, i := range hosts {
+		switch {
+		case s.isPast(&s.Of.Hosts[i]):
+			past = append(past, i)
+		case s.tones[i] == toneWarn, s.tones[i] == toneOutage:
+			faulty = append(faulty, i)
+		case s.tones[i] == toneDrain:
+			drained = append(drained, i)
+		default:
+			others = append(others, i)
+		}
+	}
+	slices.SortStableFunc(past, func(a, b int) int { return s.Of.Hosts[b].Since.Compare(s.Of.Hosts[a].Since) })
+	hosts = slices.Concat(faulty, drained, others, past[:min(len(past), maxGone)])
+	hosts = hosts[:min(len(hosts), most)]
+	slices.Sort(hosts)
+	return hosts
+}
+
+// A tile is what the page shows of a host.
+type tile struct {
+	figures
+	Path, Key, Machine string // Key is below the prefix.
+	Tone               tone
+	State, Note        string // a word, and what there is to say of it
+	Addr, Since, Zone  string
+	// Weight is empty for the default. Check is the output of a failed check.
+	Weight, Expiry, Check string
+	// Balancers says which load balancers serve it. IsFollowed is false if that is not what the registry asks.
+	Balancers  string
+	IsFollowed bool
+	// IsFree is true if it is drained, and no load balancer uses it any more.
+	IsDrained, IsFree bool
+	IsOutlier         bool
+	// Load is its rate of requests, in per cent of the busiest host's.
+	Load int
+
+	perSecond float64
+}
+
+// A renderedTile is kept, so that only tiles that have changed are rendered again.
+type renderedTile struct {
+	tile
+	element
+}
+
+func (l *look) tileOf(s *service, h *hoststate.Summary) tile {
+	t := tile{
+		Path: s.Of.Key(h.Name), Key: h.Name, Machine: h.Machine, Addr: h.Addr, Zone: h.Zone,
+		Tone: s.toneOf(h, l.at), State: h.Word(), Note: l.names.Replace(noteOf(h)), Since: text.Clock(h.Since, l.at),
+		Expiry: expiry(s.Of.Entries[h.Name]), Check: l.names.Replace(h.Check),
+		Balancers: l.names.Replace(h.ServedBy), IsFollowed: status.IsFollowed(s.Of, h, l.at),
+		IsDrained: h.IsDrained, IsOutlier: h.IsOutlier,
+	}
+	t.IsFree = h.IsDrained && l.snap.IsSafeToStop(t.Path)
+	if s.isServed(h) { // The figures of any other are those of requests that it no longer gets.
+		counted := s.Of.TrafficOf(h)
+		t.figures = newFigures(counted)
+		t.perSecond = counted.PerSecond()
+	}
+	if h.Weight > 0 && h.Weight != pool.DefaultWeight {
+		t.Weight = strconv.Itoa(h.Weight)
+	}
+	if h.ServedBy == "" && s.Reporting > 0 {
+		t.Balancers = "none"
+	}
+	return t
+}
+
+func noteOf(h *hoststate.Summary) string {
+	rest, isOfDrain := strings.CutPrefix(h.Note, "drained ")
+	switch {
+	case isOfDrain && h.Word() == hoststate.WordDrain:
+		return rest // "drain by anna"
+	case h.Note != "":
+		return "(" + h.Note + ")"
+	case h.State == hoststate.WordHeld:
+		return "(no longer registered)"
+	}
+	return ""
+}
+
+// expiry warns of an entry whose TTL has mostly passed. It is empty for any other.
+func expiry(e hoststate.Entry) string {
+	if e.TTL == 0 || e.Left > e.TTL/3 {
+		return ""
+	}
+	return "expires in " + text.Span(e.Left) + " without a heartbeat"
+}
+
+// tilesOf returns the tiles of some hosts, with their loads.
+func (l *look) tilesOf(s *service, hosts []int) []tile {
+	all := make([]tile, len(hosts))
+	busiest := 0.0
+	for i, host := range hosts {
+		all[i] = l.tileOf(s, &s.Of.Hosts[host])
+		busiest = max(busiest, all[i].perSecond)
+	}
+	for i := range all {
+		if all[i].perSecond > 0 {
+			all[i].Load = max(1, int(100*all[i].perSecond/busiest))
+		}
+	}
+	return all
+}
