@@ -156,9 +156,22 @@ func TestDemo(t *testing.T) {
 	p, text, balance := runDemo(t)
 	node := found(t, text, `registry node +(http://\S+)`)
 	crash, leave := found(t, text, `(http://\S+)/crash`), found(t, text, `(http://\S+)/leave`)
+	opening := fetch(t, http.MethodGet, node+"/ui")
+	if !regexp.MustCompile(`(?s)Requests</dt> <dd>[\d.]+/s.*shop\.test.*90%.*<path class="requests".*10%`).MatchString(opening) {
+		t.Errorf("the page opens without visitors or without a canary:\n%s", opening)
+	}
 	ask := func() string { return served(t, balance) }
 	nodetest.Eventually(t, "fe1 fe2 fe3", ask)
 	followRouteHints(t, text)
+	for _, verb := range []string{"drain", "undrain"} {
+		hint := strings.Replace(found(t, text, ` (`+verb+` \$host [^;\n]*)`), "$host", "fe3", 1)
+		if got := runCommand(t.Context(), testEnv(strings.Fields(hint))); got.code != 0 {
+			t.Errorf("%s: %+v", hint, got)
+		}
+	}
+	for _, change := range []string{"shop.test to canary=50 frontends=50", "fe3 drained", "fe3 undrained"} {
+		lbtest.Eventually(t, patience, "the page has "+change, func() bool { return strings.Contains(fetch(t, http.MethodGet, node+"/ui"), change) })
+	}
 	if got := runCommand(t.Context(), testEnv(strings.Fields(found(t, text, ` (lbsync status .*)`)))); got.code != 0 || !strings.Contains(got.stdout, "/frontends") {
 		t.Errorf("lbsync status: %+v", got)
 	}

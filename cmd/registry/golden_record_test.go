@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -201,7 +202,7 @@ func (g *golden) get(target string) {
 	fmt.Fprintf(&g.transcript, "$ GET %s\n%s[status %d]\n\n", target, text, resp.StatusCode)
 }
 
-// visibleText returns the text of a page, with a line for each block and a bar before each cell. Warnings begin with (!), outages with (!!).
+// visibleText returns the text of a page, with a line for each block and a bar before each value. Warnings begin with (!), outages with (!!).
 func visibleText(page string) string {
 	var all, lines strings.Builder
 	for tokens := html.NewTokenizer(strings.NewReader(page)); tokens.Next() != html.ErrorToken; {
@@ -223,17 +224,19 @@ func visibleText(page string) string {
 
 func markOf(tag html.Token) (mark string) {
 	switch tag.Data {
-	case "td", "th", "dd":
+	case "dd":
 		mark = " | "
-	case "p", "div", "tr", "dt", "li", "h1", "h2", "form":
+	case "p", "div", "dt", "li", "h1", "h2", "form", "summary", "br":
 		mark = "\n"
+	case "button":
+		mark = " "
 	}
 	for _, a := range tag.Attr {
 		switch {
 		case a.Key != "class":
-		case strings.Contains(a.Val, "outage"):
+		case slices.Contains(strings.Fields(a.Val), "outage"):
 			mark += "(!!) "
-		case strings.Contains(a.Val, "warn"):
+		case slices.Contains(strings.Fields(a.Val), "warn"):
 			mark += "(!) "
 		}
 	}

@@ -118,9 +118,14 @@ func TestStatusFitsOnOneScreen(t *testing.T) {
 			f.reportFor(prefix, 0, "lb1")
 		}
 	}
-	screen := f.want("status", exitOutage, "HOSTS\n/services/s49  outage", "\n\nOUTAGE", "registry services", "registry status --all")
+	screen := f.want("status", exitOutage, "HOSTS\n/services/s49  outage", "\n\nOUTAGE", "registry status --all")
 	if n := strings.Count(screen, "\n"); n > 23 {
 		t.Errorf("%d lines:\n%s", n, screen)
+	}
+	for i := range services {
+		if !strings.Contains(screen, fmt.Sprintf("s%02d", i)) {
+			t.Errorf("the unwell service %d is hidden:\n%s", i, screen)
+		}
 	}
 	f.want("status --all", exitOutage, "/services/s48  degraded", "/services/s48/a")
 	var got status.Status

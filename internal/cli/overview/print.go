@@ -278,7 +278,7 @@ func (s screen) printProblems(w io.Writer, all bool) {
 		printIncident(w, &shown[i], all)
 	}
 	if rest := s.incidents[len(shown):]; len(rest) > 0 {
-		fmt.Fprintf(w, "... and %s; run \"registry status --all\"\n", status.CountIncidents(rest))
+		fmt.Fprintf(w, "... not shown: %s; run \"registry status --all\"\n", status.CountIncidents(rest))
 	}
 }
 

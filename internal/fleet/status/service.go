@@ -224,7 +224,7 @@ func (j serviceJudge) repairAdvice() string {
 		case h.IsSilent:
 		case h.IsDrained && hoststate.WantsTraffic(j.Entries[h.Name].Value):
 			undrain = cmp.Or(undrain, fmt.Sprintf(`If a drained host is ready, run "registry undrain %s --all".`, j.drainTarget(h)))
-		case !h.IsDrained && h.Check != "":
+		case !h.IsDrained && (h.Fails || h.Check != ""):
 			broken = append(broken, h.Addr)
 		}
 	}

@@ -180,3 +180,13 @@ func TestOutlierIsPublished(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstRequestsAreNotDelayed(t *testing.T) {
+	t.Parallel()
+	s := newSink()
+	s.run(2*time.Second, func(int) Summary { return fleetOf(1, 0, 0, Idle) })
+	s.run(2*time.Second, func(int) Summary { return fleetOf(1, 3, 10, Answering) })
+	if !s.says(Answering) {
+		t.Error(s.value)
+	}
+}

@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,10 +17,12 @@ import (
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/traffic"
 	"rollcall/internal/server/node"
@@ -37,7 +38,7 @@ import (
 const remoteName = "registry.test"
 
 // toFirstHost are the keys that open the first host of a page without problems.
-const toFirstHost = kb.Tab + kb.Tab + kb.Tab + kb.Enter
+const toFirstHost = kb.Tab + kb.Tab + kb.Tab + kb.Tab + kb.Enter
 
 // chromium is started by the first test that needs it. Each test has tabs of its own in it.
 var chromium = sync.OnceValues(func() (context.Context, error) {
@@ -131,10 +132,7 @@ func (b *tab) sees(parts ...string) {
 			text = err.Error() // The browser is between two pages.
 		}
 		text = strings.Join(strings.Fields(text), " ")
-		missing := slices.DeleteFunc(slices.Clone(parts), func(part string) bool {
-			without, unwanted := strings.CutPrefix(part, "no ")
-			return strings.Contains(text, without) != unwanted
-		})
+		missing := missingIn(text, parts)
 		if took := time.Since(begin); err == nil && len(missing) == 0 {
 			return
 		} else if took > patience {
@@ -157,7 +155,7 @@ func TestLive(t *testing.T) {
 	register("fe2", 0)
 	b := open(t, n.URL())
 	b.sees("live", "fe2 10.0.1.1:8080 up")
-	eval[any](b, `document.querySelector("tbody a").focus(); document.body.style.minHeight = "3000px"; document.body.style.overflowAnchor = "none"; scrollTo(0, 40)`)
+	eval[any](b, `document.querySelector(".tile a").focus(); document.body.style.minHeight = "3000px"; document.body.style.overflowAnchor = "none"; scrollTo(0, 40)`)
 
 	register("fe0", 0)
 	b.sees("fe0 10.0.1.1:8080 up")
@@ -171,12 +169,9 @@ func TestLive(t *testing.T) {
 	nodetest.Set(t, c, "/_lbsync/frontends/lb2", report(t, "lb2", "/frontends", "fe3 10.0.1.1:8080 up 0 v"))
 	b.sees("lb2 does not serve /frontends/fe2: ")
 	nodetest.Remove(t, c, "/frontends/fe0")
-	b.sees("no fe0", "no Zone")
-	nodetest.Set(t, c, "/frontends/fe4", `{"addr":"10.0.1.4:80","zone":"b"}`)
-	b.sees("Zone", "fe4")
-	if !eval[bool](b, `[...document.querySelector(".hosts").rows].every(row => row.cells.length == 6)`) {
-		t.Error("some rows lack the new column")
-	}
+	b.sees("no fe0")
+	nodetest.Set(t, c, "/api/a1", `{"addr":"10.0.1.4:80","zone":"b"}`) // It changes the order of the rows.
+	b.sees("a1 10.0.1.4:80 zone b")
 
 	if got := eval[string](b, `document.activeElement.textContent + " " + scrollY`); got != "fe1 40" {
 		t.Errorf("focus and place are %s, want those of before", got)
@@ -207,7 +202,7 @@ func TestDrainByKeyboard(t *testing.T) {
 	b.sees("State up")
 
 	nodetest.Remove(t, c, "/frontends/fe1")
-	all.sees("no fe1")
+	all.sees("no 10.0.1.1")
 	b.do(chromedp.Reload())
 	b.sees("State gone", "removed (127.0.0.1)", "drained by anna (127.0.0.1)")
 }
@@ -226,6 +221,33 @@ func TestHostile(t *testing.T) {
 	b.sees(`by </small></td><script>alert(1)</script>\r\n\r\ndata: x`, `"><script>alert(1)</script>`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
 		t.Errorf("%d elements are made of texts", got)
+	}
+}
+
+// A command is copied whole, also without TLS. Details stay open while the problem's figures change.
+func TestProblemInBrowser(t *testing.T) {
+	n, _ := nodetest.Run(t, node.Config{Name: "n1", Advertise: []string{"http://" + remoteName}})
+	c := nodetest.NewClient(t, n.URL())
+	const key = `/web/a" or "registry rm 'x`
+	nodetest.Set(t, c, key, "10.0.1.1:80")
+	nodetest.Set(t, c, "/api/a1", `{"addr":"10.0.1.2:80","state":"down","check":"HTTP 500"}`)
+	nodetest.Set(t, c, "/_lbsync/api/lb1", report(t, "lb1", "/api"))
+	b := open(t, strings.Replace(n.URL(), "127.0.0.1", remoteName, 1))
+	b.sees("live", "2 problems", "no registry drain")
+	b.press("Details", "registry drain /api/a1")
+	nodetest.Set(t, c, "/api/a1", `{"addr":"10.0.1.2:80","state":"down","check":"HTTP 503"}`)
+	b.sees("HTTP 503", "registry drain /api/a1")
+
+	eval[any](b, `[...document.querySelectorAll(".copy")].at(-1).focus()`)
+	b.do(chromedp.KeyEvent(kb.Enter))
+	b.sees("Copied")
+	eval[any](b, `document.querySelector("input[type=search]").focus()`)
+	paste := input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeKeyDown, Commands: []string{"paste"}}
+	if _, err := chromedp.Call(b.ctx, input.DispatchKeyEvent, paste); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := eval[string](b, "document.activeElement.value"), "registry rm "+text.ShellWord(key); got != want {
+		t.Errorf("copied %s, want %s", got, want)
 	}
 }
 

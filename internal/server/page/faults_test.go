@@ -22,17 +22,17 @@ import (
 // patience is more than a load balancer needs to notice a fault and report it.
 const patience = 30 * time.Second
 
-// says waits until the page's first line and its title begin with a text, in the colour of a class.
-func (b *tab) says(class, text string) {
+// says waits until the page has a text, and its verdict has a tone. The title begins with the verdict's word.
+func (b *tab) says(tone, text string) {
 	b.t.Helper()
 	b.sees(text)
-	lbtest.Eventually(b.t, patience, "first line and title say "+text, func() bool {
-		got := eval[[]string](b, `{ const p = document.querySelector("[role=status] p"); [p.className, p.textContent, document.title] }`)
-		return got[0] == class && strings.HasPrefix(got[1], text) && got[2] == got[1]+" - Rollcall"
+	lbtest.Eventually(b.t, patience, "the verdict is "+tone, func() bool {
+		got := eval[[]string](b, `{ const v = document.querySelector("[role=status]"); [v.className, v.children[0].textContent, document.title] }`)
+		return got[0] == "verdict "+tone && strings.HasPrefix(got[2], got[1]+": ")
 	})
 }
 
-// The first line follows what happens to the visitors of a real HAProxy.
+// The verdict follows what happens to the visitors of a real HAProxy.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	if !lbtest.PrivateProcesses(t) {
@@ -64,7 +64,7 @@ func TestFaults(t *testing.T) {
   runtime_socket: %[2]s/r, master_socket: %[2]s/m, check: [%[3]s, -c, -f, %[2]s/main.cfg, -f, %[2]s/global.cfg, -f, "{file}"]}]}`, n.URL(), dir.Path, lbtest.Program(t, "haproxy")))
 	nodetest.RunLbsync(t, dir)
 	b := open(t, n.URL())
-	b.says("", "No requests in the last minute. The only load balancer serves 3 hosts.")
+	b.says("ok", "No requests in the last minute. The only load balancer serves 3 hosts.")
 	port := lbtest.FreePort(t)
 	dir.Write(t, "global.cfg", "global\n stats socket "+dir.File("r")+" level admin\nfrontend visitors\n bind 127.0.0.1:"+port+"\n default_backend web\n")
 	haproxy.ReloadHAProxy(t)
@@ -73,11 +73,11 @@ func TestFaults(t *testing.T) {
 		t.Helper()
 		lbtest.Eventually(t, 2*patience, "the page says "+text, func() bool {
 			lbtest.Get(t.Context(), port)
-			return strings.HasPrefix(eval[string](b, "document.title"), text)
+			return strings.Contains(eval[string](b, "document.body.innerText"), text)
 		})
 	}
 	visit("Requests succeed.")
-	b.says("", "Requests succeed. The only load balancer serves 3 hosts.")
+	b.says("ok", "Requests succeed. The only load balancer serves 3 hosts.")
 
 	nodetest.Set(t, c, "/web/a b", "127.0.0.9:9")
 	nodetest.Set(t, c, "/web/portless", "127.0.0.9")
@@ -87,22 +87,24 @@ func TestFaults(t *testing.T) {
 		"lb2 does not report", "lb2 silent since",
 		"/web/fe1: the load balancer's health check fails", "Connection refused")
 	visit("Requests succeed.")
-	b.says("warn", "Requests succeed. 4 problems.")
+	b.says("unknown", "Requests succeed. 4 problems.")
 
 	nodetest.Set(t, c, drain.Key("/web/fe1"), "")
 	nodetest.Set(t, c, drain.Key("/web/fe2"), "")
 	nodetest.Set(t, c, drain.Key("/web/fe3"), "")
-	b.says("warn outage", "Requests to /web fail: no host is in service")
+	b.says("outage", "Requests to /web fail: no host is in service")
+	b.sees("registry undrain /web/fe1 --all")
 	nodetest.Remove(t, c, drain.Key("/web/fe2"))
 	b.sees("no Requests to /web fail")
 	visit("Requests succeed.")
-	b.says("warn", "Requests succeed.")
+	b.says("unknown", "Requests succeed.")
 	status.Store(http.StatusInternalServerError) // The host still passes its check.
 	visit("Requests to /web fail: most requests end in a 5xx")
 	servers[1].Close()
-	b.says("warn outage", "Requests to /web fail: the only host fails")
+	b.says("outage", "Requests to /web fail: the only host fails")
 	haproxy.Kill(t)
-	b.says("warn outage", "Requests to /web fail: no load balancer is running")
+	b.says("outage", "Requests to /web fail: no load balancer is running")
+	b.sees("systemctl start haproxy")
 }
 
 // The page says so when its node hangs, and goes on when the node does.
@@ -120,6 +122,9 @@ func TestNodeHangs(t *testing.T) {
 		hangs.Lock()
 		defer hangs.Unlock()
 		b.sees("This registry node is not responding", "no live")
+		if got := eval[string](b, `getComputedStyle(document.querySelector("main")).filter`); got != "grayscale(1)" {
+			t.Errorf("stale data keeps its colours: %s", got)
+		}
 	}()
 	b.sees("live", "no not responding")
 }

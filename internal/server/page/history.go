@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -15,8 +16,8 @@ import (
 const (
 	// historySpan is how far back the graphs go, and historyStep the time between two of their points.
 	historySpan, historyStep = 15 * time.Minute, 10 * time.Second
-	// maxRecorded is how many services have a graph.
-	maxRecorded = 2000
+	// maxRecorded is how many services a frame has: the busiest.
+	maxRecorded = 1000
 )
 
 // A history keeps what the load balancers have counted, also while nobody looks. The store's own history cannot: the reports of a large
@@ -67,15 +68,29 @@ func (h *history) read(ctx context.Context, now time.Time) frame {
 	summaries, _, _ := h.source.ReadTraffic(ctx) // A store never fails.
 	for _, summary := range summaries {
 		for name, counted := range summary.Services {
-			sum, isKnown := f.rates[name]
-			if !isKnown && (len(f.rates) == maxRecorded || !pool.IsServiceName(name)) {
+			if !pool.IsServiceName(name) {
 				continue
 			}
+			sum := f.rates[name]
 			seconds := float32(max(counted.Seconds, 1))
 			sum.requests += float32(max(counted.Requests, counted.Failed, 0)) / seconds
 			sum.failed += float32(max(counted.Failed, 0)) / seconds
 			f.rates[name] = sum
 		}
 	}
+	if len(f.rates) > maxRecorded {
+		f.rates = busiest(f.rates)
+	}
 	return f
+}
+
+func busiest(all map[string]rate) map[string]rate {
+	names := slices.SortedFunc(maps.Keys(all), func(a, b string) int {
+		return cmp.Or(cmp.Compare(all[b].requests, all[a].requests), cmp.Compare(a, b))
+	})
+	kept := make(map[string]rate, maxRecorded)
+	for _, name := range names[:maxRecorded] {
+		kept[name] = all[name]
+	}
+	return kept
 }

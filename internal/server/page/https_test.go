@@ -43,7 +43,7 @@ func TestManyCertificates(t *testing.T) { //nolint:paralleltest // It counts all
 			time.Sleep(time.Second) // The previous look is too old.
 			got = get(t, p, "/ui").Body.String()
 		})
-		if n > 5*sites || !strings.Contains(textOf(got), "|r0.test|ok|valid until 2001-01-01 from CA|") || strings.Contains(got, "KEY") {
+		if n > 5*sites || !strings.Contains(textOf(got), "r0.test HTTPS valid until 2001-01-01, from CA") || strings.Contains(got, "KEY") {
 			t.Errorf("%.0f allocations for:\n%.1500s", n, textOf(got))
 		}
 	})
@@ -57,7 +57,7 @@ func TestSecretCertificates(t *testing.T) {
 		setSites(t, store, 1)
 		set(t, store, https.EnabledKey, https.Yes, 0)
 		got := textOf(get(t, p, "/ui").Body.String())
-		if strings.Contains(got, "Certificate") != isShown || strings.Contains(got, "HTTPS") {
+		if strings.Contains(got, "HTTPS") != isShown || strings.Contains(got, "What to do") {
 			t.Errorf("with the secret %s:\n%s", secret, got)
 		}
 	}

@@ -71,13 +71,13 @@ func loadedNode(t *testing.T) (*node.Node, *client.Client) {
 func TestBrowserUnderLoad(t *testing.T) {
 	testenv.Long(t)
 	n, _ := loadedNode(t)
-	b := open(t, n.URL())
+	b := open(t, n.URL()+"/ui?q=/frontends/") // It has the most hosts.
 	b.sees("live", "fe00")
 	memory := func() int {
 		return eval[int](b, `(gc(), performance.memory.usedJSHeapSize)`) >> 10
 	}
 	eval[any](b, `window.tasks = []; new PerformanceObserver(l => tasks.push(...l.getEntries().map(e => e.duration))).observe({type: "longtask"});
-		window.rows = 0; new MutationObserver(l => rows += l.length).observe(document.querySelector("tbody"), {childList: true, subtree: true, characterData: true}); null`)
+		window.rows = 0; new MutationObserver(l => rows += l.length).observe(document.querySelector(".row ul"), {childList: true, subtree: true, characterData: true}); null`)
 	nodetest.Eventually(t, "the page changes: true", func() string { return fmt.Sprintf("the page changes: %t", eval[bool](b, "rows > 0")) })
 	begin := memory()
 	time.Sleep(*loadTime / 2)
@@ -146,7 +146,7 @@ func TestHeartbeatsBesideViewers(t *testing.T) {
 
 // view reads the events of the page until ctx ends. It calls begun when the first one comes.
 func view(ctx context.Context, url string, begun func()) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/ui/events", http.NoBody)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/ui/events?q=/frontends/", http.NoBody)
 	if err != nil {
 		return
 	}

@@ -88,7 +88,7 @@ func TestSession(t *testing.T) {
 }
 
 // offer matches the links and buttons that lead to a change.
-var offer = regexp.MustCompile(`<a href="(?:ui/)?(?:edit|change)\?[^>]*>([^<]*)|<button[^>]*>([^<]*)`)
+var offer = regexp.MustCompile(`<a href="(?:ui/)?(?:edit|change)\?[^>]*>([^<]*)|<button(?: name[^>]*)?>([^<]*)`)
 
 func offersIn(html string) string {
 	var all []string

@@ -36,5 +36,5 @@ func (p *Page) nodeBlock(l *look) block {
 		retire := "registry machines revoke " + text.ShellWord(string(pki.Node)+"/"+name)
 		add(status.StateOff, chip{Name: name, State: status.StateOff, Tone: toneIdle, Retire: retire})
 	}
-	return newSection("nodes", title{"Nodes", text.Counts(states, "up")}, items)
+	return newSection("nodes", title{"Registry nodes", text.Counts(states, "up")}, items)
 }

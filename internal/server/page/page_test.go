@@ -4,12 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"html/template"
+	stdhtml "html"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -60,19 +61,34 @@ func report(t *testing.T, name, prefix string, hosts ...string) string {
 }
 
 var (
-	rowEnd = regexp.MustCompile(`</(p|h2|caption|tr)>`)
-	cell   = regexp.MustCompile(`<t[dh][ >]`)
-	tag    = regexp.MustCompile(`<[^>]*>`)
-	day    = regexp.MustCompile(`\d\d:\d\d:\d\d`)
+	lineEnd = regexp.MustCompile(`</(p|h3|li|dd|summary)>`)
+	folded  = regexp.MustCompile(`<details>.*?</details>|<title>.*?</title>|<button type="button".*?</button>`)
+	tag     = regexp.MustCompile(`<[^>]*>`)
+	day     = regexp.MustCompile(`\d\d:\d\d:\d\d`)
 )
 
-// textOf returns what a person reads in a page: a line for each row, with a bar in front of each cell.
-func textOf(html string) string {
-	_, html, _ = strings.Cut(html, "<main")
-	_, html, _ = strings.Cut(html, ">")
-	html = rowEnd.ReplaceAllString(strings.ReplaceAll(html, "\n", ""), "\n")
-	html = tag.ReplaceAllString(cell.ReplaceAllString(html, "|$0"), "")
-	return day.ReplaceAllString(strings.TrimSpace(html), "TIME")
+// textOf returns what a person reads in a page without opening any details: a line for each paragraph, figure and host.
+func textOf(page string) string {
+	_, page, _ = strings.Cut(page, "<main")
+	_, page, _ = strings.Cut(page, ">")
+	page = folded.ReplaceAllString(strings.ReplaceAll(page, "\n", ""), "")
+	page = tag.ReplaceAllString(lineEnd.ReplaceAllString(page, "\n"), "")
+	return day.ReplaceAllString(stdhtml.UnescapeString(strings.TrimSpace(strings.ReplaceAll(page, "\n ", " "))), "TIME")
+}
+
+// wantText checks that a text has some parts, and none of those that begin with "no ".
+func wantText(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	if missing := missingIn(text, parts); len(missing) > 0 {
+		t.Errorf("%q does not hold for:\n%.3000s", missing, text)
+	}
+}
+
+func missingIn(text string, parts []string) []string {
+	return slices.DeleteFunc(slices.Clone(parts), func(part string) bool {
+		without, unwanted := strings.CutPrefix(part, "no ")
+		return strings.Contains(text, without) != unwanted
+	})
 }
 
 // The page has each service, also one without balancers and one without hosts, and nothing that is no service or secret.
@@ -102,39 +118,44 @@ func TestPage(t *testing.T) {
 	set(t, store, "/_lbsync/frontends/lb1.1", report(t, "lb1", "/frontends", hosts...), 0)
 	set(t, store, "/_lbsync/frontends/lb2.1", report(t, "lb2", "/frontends", hosts...), 0)
 	got := get(t, p, "/ui")
-	want := `Requests are not counted. 2 problems.
+	want := `Degraded Requests are not counted. 2 problems. 2 hosts drained.
+Requests no data
+Errors no data
+Healthy hosts 1 of 5
+degraded
 Node n1 is missing since TIME UTC
+What to do: Run systemctl start rollcall-registry on n1, or start that machine. If it is retired, run registry members --forget n1.
+degraded
 /frontends/fe3: entry rejected: FORMS
-/frontends
- 1 up, 2 drain, 1 held, 1 rejected; load balancers: lb1, lb2 Add a host
-|Host|Address|State|Since, UTC|Weight|Zone|Served by
-|fe1|10.0.1.1:8080|up|TIME|100||both
-|fe2|10.0.1.2|drain by anna@admin1||50|b|none
-|fe3||rejected (FORMS)|TIME|||none
-|fe4|10.0.1.4|drain by the group web||100||none
-|fe9|10.0.1.9:8080|held (no longer registered)||||both
-mail
- 1 up Add a host
-|Host|Address|State|Since, UTC
-|m1|10.0.2.1:25|up|TIME
-Load balancers
- 2 reporting
-|Load balancer|State|Kind|Services
-|lb1|reporting|haproxy|/frontends
-|lb2|reporting|haproxy|/frontends
-Nodes
- 2 up, 1 missing
-|Node|Health|Address
-|n1|missing since TIME| To remove it permanently: registry members --forget n1
-|n2|up (serves this page)|http://10.0.0.2:4001
-|n3|up|http://10.0.0.3:4001`
-	want = strings.ReplaceAll(want, "FORMS", template.HTMLEscapeString(pool.ReasonSyntax.Help()))
+What to do: Correct the registration, or run registry rm /frontends/fe3.
+Load balancers 2 reporting
+lb1 reporting haproxy
+lb2 reporting haproxy
+Services 1 degraded, 1 no load balancer
+The load balancer's own rules
+/frontends degraded 1 up, 2 drain, 1 held, 1 rejected Add a host
+No requests are counted.
+TIME i-4 drained
+TIME fe2 drained
+fe1 10.0.1.1:8080 up
+fe2 10.0.1.2 zone b weight 50 drain by anna@admin1; the host is safe to stop
+fe3 rejected (FORMS) since TIME
+fe4 10.0.1.4 drain by the group web; the host is safe to stop
+fe9 10.0.1.9:8080 held (no longer registered); load balancers that serve it: lb1, lb2
+mail no load balancer 1 up Add a host
+No requests are counted.
+m1 10.0.2.1:25 up
+Registry nodes 2 up, 1 missing
+n1 missing since TIME To remove it permanently: registry members --forget n1
+n2 up (serves this page) http://10.0.0.2:4001
+n3 up http://10.0.0.3:4001`
+	want = strings.ReplaceAll(want, "FORMS", pool.ReasonSyntax.Help())
 	if diff := cmp.Diff(want, textOf(got.Body.String())); diff != "" {
 		t.Error(diff)
 	}
 }
 
-// The first line says whether visitors get answers, and what is missing. Each problem leads to its place.
+// The verdict says whether visitors get answers. Each problem has its remedy.
 func TestSummary(t *testing.T) {
 	t.Parallel()
 	checked := func(name string, failing ...string) string {
@@ -153,32 +174,41 @@ func TestSummary(t *testing.T) {
 	}
 	sick := checked("lb1", "10.0.1.1:80", "10.0.1.2:80")
 	for name, tt := range map[string]struct {
-		reports   map[string]string
-		missing   []reports.Absence
-		want, has string
+		reports     map[string]string
+		missing     []reports.Absence
+		tone, title string
+		want        []string
 	}{
 		"all well": {
-			reports: map[string]string{"lb1": checked("lb1"), "lb2": checked("lb2")},
-			want:    "Requests succeed. Both load balancers serve the same 2 hosts.",
+			reports: map[string]string{"lb1": checked("lb1"), "lb2": checked("lb2")}, tone: "ok",
+			title: "All is well: Requests succeed. Both load balancers serve the same 2 hosts.",
+			want:  []string{"Healthy hosts 2 of 2", "no What to do"},
+		},
+		"no load balancer": {
+			tone: "idle", title: "No problems: 2 hosts registered. No load balancer is reporting.", want: []string{"Healthy hosts no data"},
 		},
 		"one host is sick": {
-			reports: map[string]string{"lb1": checked("lb1", "10.0.1.1:80")},
-			want:    "Requests succeed. 1 problem.\n/web/fe1: the load balancer&#39;s health check fails", has: "(fails the health check of lb1)",
+			reports: map[string]string{"lb1": checked("lb1", "10.0.1.1:80")}, tone: "warn",
+			title: "Degraded: /web/fe1: the load balancer's health check fails",
+			want:  []string{"Degraded Requests succeed. 1 problem.", "1 of 2", "registry drain /web/fe1", "(fails the health check of lb1)"},
 		},
 		"all hosts are sick": {
-			reports: map[string]string{"lb1": sick}, want: "Requests to /web fail: all 2 hosts fail the load balancer&#39;s health check\n" +
-				"/web/fe1, /web/fe2: the load balancer&#39;s health check fails",
-			has: `<p class="warn outage"><a href="ui?q=%2Fweb%2F#k`,
+			reports: map[string]string{"lb1": sick}, tone: "outage",
+			title: "Outage: Requests to /web fail: all 2 hosts fail the load balancer's health check",
+			want: []string{
+				"Outage Requests to /web fail. 1 problem.", "0 of 2", "cause: /web/fe1, /web/fe2: the load balancer's health check fails",
+				"Start or repair the application on 10.0.1.1:80, 10.0.1.2:80", "no registry drain",
+			},
 		},
 		"a load balancer is missing": {
-			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")},
-			want: "Requests succeed. 1 problem.\nLoad balancer lb2 does not report, so it is unknown which hosts it serves\nForget",
-			has:  "silent since ",
+			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")}, tone: "unknown",
+			title: "Unknown: Load balancer lb2 does not report, so it is unknown which hosts it serves",
+			want:  []string{"Unknown Requests succeed. 1 problem.", "systemctl start rollcall-lbsync on lb2", "Forget", "lb2 silent since "},
 		},
 		"the only load balancer is missing": {
-			missing: []reports.Absence{absent("lb1")},
-			want:    "Traffic status is unknown. 1 problem.\nLoad balancer lb1 does not report, so it is unknown which hosts it serves\nForget",
-			has:     "silent since ",
+			missing: []reports.Absence{absent("lb1")}, tone: "unknown",
+			title: "Unknown: Load balancer lb1 does not report, so it is unknown which hosts it serves",
+			want:  []string{"Unknown Traffic status is unknown. 1 problem.", "Healthy hosts no data", "Forget", "lb1 silent since "},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -195,18 +225,14 @@ func TestSummary(t *testing.T) {
 				set(t, store, a.Key("/_lbsync"), a.Text(), 0)
 			}
 			got := get(t, p, "/").Body.String()
-			if text, _, _ := strings.Cut(textOf(got), "/web\n"); strings.TrimSpace(text) != tt.want {
-				t.Errorf("it says %q", text)
-			}
-			if title, _, _ := strings.Cut(tt.want, "\n"); !strings.Contains(got, "<title>"+title+" - Rollcall</title>") || !strings.Contains(got, tt.has) {
-				t.Errorf("no title %q, or no %q in:\n%s", title, tt.has, got)
-			}
+			wantText(t, textOf(got), tt.want...)
+			wantText(t, stdhtml.UnescapeString(got), "<title>"+tt.title+" - Rollcall</title>", `class="verdict `+tt.tone+`"`)
 			if key := regexp.MustCompile(`name="key" value="(/_lbsync[^"]*)"`).FindStringSubmatch(got); len(tt.missing) > 0 {
 				r := httptest.NewRequest(http.MethodPost, "/ui/forget", strings.NewReader(url.Values{"key": {key[1]}}.Encode()))
 				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 				w := httptest.NewRecorder()
 				p.ServeHTTP(w, r)
-				if again := textOf(get(t, p, "/").Body.String()); w.Code != http.StatusSeeOther || strings.Contains(again, "problem") {
+				if again := textOf(get(t, p, "/").Body.String()); w.Code != http.StatusSeeOther || strings.Contains(again, "1 problem") {
 					t.Errorf("after it was forgotten: %d, %s", w.Code, again)
 				}
 			}
@@ -229,10 +255,11 @@ func TestManyServices(t *testing.T) {
 	set(t, store, "/s/200/z", "nonsense", 0)
 	set(t, store, "/_lbsync/s:250/lb1", report(t, "lb1", "/s/250"), 0)
 	for query, want := range map[string]string{
-		"":        `^Requests to /s/250 fail.*\n/s/250\n.*\n/s/200\n[^\n]*503 are not shown.*\|z\|\|rejected.*\n\|/s/000\|1 up\n\|/s/001\|`,
-		"H1499":   `Since, UTC\n\|h1499\|[^\n]*\nLoad balancers`,
-		":1007":   `\n/s/007\n.*Since, UTC\n\|fe\|10.0.1.1:1007[^\n]*\nLoad balancers`,
-		"/s/008/": `\n/s/008\n.*Since, UTC\n\|fe\|10.0.1.1:1008[^\n]*\nLoad balancers`,
+		"":        `^Outage.*\n/s/250 outage.*\n/s/200 degraded[^\n]*1462 are not shown.*\nz rejected.*\n/s/000 .*More services.*\n/s/299 no`,
+		"/s/200/": `\n/s/200 degraded[^\n]*502 are not shown: use the search.*\nz rejected`,
+		"H1499":   `counted.\nh1499 [^\n]*\nRegistry nodes`,
+		":1007":   `\n/s/007 .*counted.\nfe 10.0.1.1:1007[^\n]*\nRegistry nodes`,
+		"/s/008/": `\n/s/008 .*counted.\nfe 10.0.1.1:1008[^\n]*\nRegistry nodes`,
 		"xyz":     `nothing found`,
 	} {
 		if got := textOf(get(t, p, "/ui?q="+query).Body.String()); !regexp.MustCompile("(?s)" + want).MatchString(got) {
@@ -323,7 +350,7 @@ func TestOldDrainsHideNoHost(t *testing.T) {
 	set(t, store, "/api/live1", "10.0.1.1", 0)
 	set(t, store, "/web/live2", "10.0.1.2", 0)
 	for host, url := range map[string]string{"live1": "/ui", "live2": "/ui", "recent": "/ui", "i-1099": "/ui?q=i-1099"} {
-		if !strings.Contains(textOf(get(t, p, url).Body.String()), "|"+host+"|") {
+		if !strings.Contains(textOf(get(t, p, url).Body.String()), "\n"+host+" ") {
 			t.Errorf("%s lacks %s", url, host)
 		}
 	}

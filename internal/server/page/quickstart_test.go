@@ -93,11 +93,11 @@ func TestDetailsAppear(t *testing.T) {
 	}}}
 	secondFile := strings.Replace(report(t, "vm7", "/mail"), "haproxy.cfg", "mail.cfg", 1)
 	for _, tt := range []struct{ key, value, want string }{
-		{"/services/web/a", `{"addr":"10.0.0.8:80","zone":"b"}`, "|Zone|"},
-		{"/services/web/a", `{"addr":"10.0.0.8:80","weight":5}`, "|Weight|"},
-		{"/services/web/a", "10.0.0.8:80", "(expires in 5s without a heartbeat)"},
-		{route.Name("a.test").Key(), "web=90 x=10", "|Share|"},
-		{"/_lbsync/mail/vm7", secondFile, "load balancers: vm6, vm7 haproxy.cfg"},
+		{"/services/web/a", `{"addr":"10.0.0.8:80","zone":"b"}`, " zone b"},
+		{"/services/web/a", `{"addr":"10.0.0.8:80","weight":5}`, " weight 5"},
+		{"/services/web/a", "10.0.0.8:80", "expires in 5s without a heartbeat"},
+		{route.Name("a.test").Key(), "web=90 x=10", "90%"},
+		{"/_lbsync/mail/vm7", secondFile, "vm7 mail.cfg reporting haproxy for /mail"},
 		{
 			reports.Settings.Key("/_lbsync", own.Header), own.Text(),
 			"Settings: response-timeout 2m; sticky cookie, but none on vm7; balance source on vm7\n",

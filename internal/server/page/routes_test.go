@@ -45,23 +45,23 @@ func TestRoutesInBrowser(t *testing.T) {
 	c := nodetest.NewClient(t, n.URL())
 	showFleet(t, c)
 	b := open(t, n.URL())
-	b.sees("live", "no Routes")
+	b.sees("live", "no routes:")
 	showRoutes(t, c)
-	b.sees("Routes 2 ok, 1 degraded", "Route example.com/old: invalid target",
-		"shop.example.com ok mail 10% 2 of 2 5.0/s 0% shop.example.com ok x 90% 7 of 8 321/s 0% mail.example.com (from a host) ok mail 100%")
+	b.sees("routes: 2 ok, 1 degraded", "Route example.com/old: invalid target", "No service invalid route",
+		"shop.example.com 90% /frontends ok", "321/s requests", "shop.example.com 10% mail.example.com from a host /mail ok 2 up")
 
 	const script = `<img src=x onerror=alert(1)>`
 	down := routeReport("lb2", "mail")
 	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
 	nodetest.Set(t, c, reports.Routes.Key("/_lbsync", down.Header), down.Text())
 	nodetest.Set(t, c, dirs.Routes+"/"+script, "x")
-	b.sees("Requests to mail.example.com fail on lb2", "Service's errors mail.example.com (from a host) outage",
-		"/_routes/"+script+" degraded (invalid name", script+`\n\ndata: x degraded (kept although`)
+	b.sees("Requests to mail.example.com fail on lb2", "mail.example.com from a host outage",
+		"/_routes/"+script+" degraded: invalid name", script+`\n\ndata: x degraded: kept although`)
 	if got := eval[int](b, `document.querySelectorAll("main img, main script").length`); got > 0 {
 		t.Errorf("%d elements are made of texts", got)
 	}
 	nodetest.Remove(t, c, route.Name("mail.example.com").HostKey())
-	b.sees("no mail.example.com")
+	b.sees("no from a host", "no Requests to mail.example.com")
 }
 
 func routedPage(secret ...registry.Key) (*page.Page, *registry.Store) {
@@ -86,15 +86,14 @@ func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocatio
 			return get(t, p, "/ui?q="+query).Body.String()
 		}
 		for query, want := range map[string]string{
-			"": "|typo.test|outage (the load balancer has no HTTP service y)|y|100%\n" +
-				"|split.test|ok|mail|1%\n|split.test|ok|x|99%\n|r0000.test|",
-			" ":      "9999 ok, 1 outage; 9980 are not shown: use the search",
-			"R9997":  "Service\n|r9997.test|ok|x\nNodes",
-			"mail":   "Share\n|split.test|",
-			"outage": "|y\nNodes",
+			"": "9999 ok, 1 outage\ntypo.test outage: the load balancer has no HTTP service y\ny no hosts known\n" +
+				"r0000.test\nr0001.test\nr0002.test\nand 9995 more\nsplit.test\n99%\nx no hosts known\nsplit.test\n1%\nmail",
+			"R9997":  "1 outage\nr9997.test\nx no hosts known\nRegistry nodes",
+			"mail":   "1 outage\nsplit.test\n99%\n",
+			"outage": "\ny no hosts known\nRegistry nodes",
 			"xyz":    "nothing found",
 		} {
-			if got := textOf(show(strings.TrimSpace(query))); !strings.Contains(got, want) {
+			if got := textOf(show(query)); !strings.Contains(got, want) {
 				t.Errorf("search for %q:\n%.1500s", query, got)
 			}
 		}
@@ -108,10 +107,10 @@ func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocatio
 func TestSecretRoutes(t *testing.T) {
 	t.Parallel()
 	for secret, hidden := range map[registry.Key][]string{
-		dirs.Routes:          {"Routes", ".test"},
+		dirs.Routes:          {"routes:", ".test"},
 		route.HostsDir:       {"host.test", "lost.test"},
 		"/_routes/lost.test": {"lost.test"},
-		"/creds":             {"healthy host", "0 of 1"},
+		"/creds":             {"no healthy host", "10.0.9.9"},
 	} {
 		page := func(secret ...registry.Key) string {
 			p, store := routedPage(secret...)

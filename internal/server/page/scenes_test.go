@@ -219,7 +219,7 @@ var scenes = []scene{
 		s.play(time.Minute)
 		s.drain("api", 1)
 		s.play(time.Minute)
-	}, []string{"All is well", "5 of 6", "drain by ci (deploy)", "safe to stop", "api1 undrained", "shop.example.com to web=90 web-next=10"}},
+	}, []string{"All is well", "1 host drained", "5 of 6", "drain by ci (deploy)", "safe to stop", "api1 undrained", "shop.example.com to web=90 web-next=10"}},
 	{"degraded", func(s *stage) {
 		s.set(route.Name("blog.example.com").Key(), "api")
 		s.play(13 * time.Minute)

@@ -27,6 +27,7 @@ type summary struct {
 
 	traffic hoststate.Traffic
 	hosts   status.HostCount // of the services that are in use
+	drained int              // of those
 }
 
 func newSummary(l *look, incidents []status.Incident, isBlind bool) summary {
@@ -65,6 +66,7 @@ func (s *summary) add(one *service, allBalancers int) {
 	if one.Reporting > 0 {
 		s.hosts.Healthy += one.hosts.Healthy
 		s.hosts.All += one.hosts.All
+		s.drained += one.Hosts[hoststate.WordDrain]
 	}
 }
 
@@ -95,6 +97,9 @@ type verdict struct {
 // verdict is green only while load balancers are known to serve hosts.
 func (s *summary) verdict() verdict {
 	v := verdict{Tone: tones[s.health], Sentence: s.sentence()}
+	if s.drained > 0 {
+		v.Sentence += " " + text.Count(s.drained, "host") + " drained."
+	}
 	switch {
 	case s.health == status.Outage:
 		v.Word = "Outage"

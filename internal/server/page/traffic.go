@@ -1,12 +1,17 @@
 package page
 
 import (
+	"fmt"
+
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/traffic"
 )
+
+// maxNamed is how many services a sentence names.
+const maxNamed = 3
 
 // evidence is what the balancers' counters prove about the visitors of all services.
 type evidence struct {
@@ -38,6 +43,8 @@ func (e *evidence) sentence() string {
 		return "Some requests have failed."
 	case n > 0 && n == e.services:
 		return "Requests succeed."
+	case n > maxNamed:
+		return fmt.Sprintf("Requests to %d services succeed, and no other is known to fail.", n)
 	case n > 0:
 		return "Requests to " + status.Some(e.answering) + " succeed."
 	case !e.counted:

@@ -59,13 +59,13 @@ func TestFirstLineRestsOnCounters(t *testing.T) {
 		{are(traffic.Idle, traffic.Answering), idle, "Requests to /web succeed. "},
 		{are(traffic.Connecting, traffic.Idle), idle, "Hosts accept connections. "},
 		{are(traffic.Unclear, "of a later release"), idle, "Too few responses to judge"},
-		{are(traffic.Answering, traffic.Degraded), good, "Some requests have failed. 1 problem.\n/web: 20% of requests failed in the last minute"},
+		{are(traffic.Answering, traffic.Degraded), good, "Degraded Some requests have failed. 1 problem."},
 		{hangs, hangs, "Requests to /web fail: requests hang"},
 		{good, hangs, "Requests to /web fail on lb: requests hang"},
 		{are(traffic.Failing, traffic.Idle), nil, "Requests to /api fail on lb: most requests end in a 5xx"},
 		{are(traffic.Unrouted, traffic.Idle), idle, "Requests to /api fail on lb: no frontend routes"},
 	} {
-		if got := textOf(get(t, twins(t, tt.a, tt.b), "/ui").Body.String()); !strings.HasPrefix(got, tt.want) {
+		if got := textOf(get(t, twins(t, tt.a, tt.b), "/ui").Body.String()); !strings.Contains(got, tt.want) {
 			t.Errorf("want %q, got:\n%s", tt.want, got)
 		}
 	}
@@ -83,15 +83,20 @@ func TestFiguresOfServicesAndHosts(t *testing.T) {
 	}
 	p := twins(t, map[string]traffic.Service{"web": web}, map[string]traffic.Service{"web": web})
 	got := textOf(get(t, p, "/ui").Body.String())
-	for _, want := range []string{"requests: 22/s, errors: &lt;1%", "|both|20/s|0%\n", "|up Layer7 &lt;b&gt;timeout|", "|both|2.0/s|10%\n"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %q in:\n%s", want, got)
-		}
-	}
+	wantText(t, got, "Counted requests 22/s\nErrors <1%", "22/s requests <1% errors",
+		"fe1 20/s 10.0.1.1:80 up\n", "fe2 2.0/s 10.0.1.2:80 up 10% errors Layer7 <b>timeout")
 	// One balancer has had no room for these hosts.
 	got = textOf(get(t, twins(t, map[string]traffic.Service{"web": web}, map[string]traffic.Service{"web": many}), "/ui?q=/web/").Body.String())
-	if !strings.Contains(got, "requests: 1011/s") || strings.Count(got, "|both\n") != 2 {
-		t.Errorf("a part of a host's requests passes for all:\n%s", got)
+	wantText(t, got, "1011/s requests", "fe1 10.0.1.1:80 up", "fe2 10.0.1.2:80 up")
+}
+
+// Hosts that pass their checks and fail their visitors are not healthy.
+func TestFailingHostsAreNotGreen(t *testing.T) {
+	t.Parallel()
+	fe1 := map[netip.AddrPort]traffic.Host{netip.MustParseAddrPort("10.0.1.1:80"): {Counts: traffic.Counts{Requests: 9, Failed: 9}}}
+	for verdict, want := range map[traffic.Verdict]string{traffic.Failing: "3 of 4", traffic.Hanging: "2 of 4", traffic.Answering: "4 of 4"} {
+		counted := map[string]traffic.Service{"web": {Verdict: verdict, Hosts: fe1}}
+		wantText(t, textOf(get(t, twins(t, counted, counted), "/ui").Body.String()), "Healthy hosts "+want)
 	}
 }
 

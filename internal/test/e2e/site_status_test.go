@@ -82,7 +82,7 @@ func (s *site) awaitStatus(t *testing.T, limit time.Duration, what string, ok fu
 
 var pageSummary = regexp.MustCompile(`(?s)<div[^>]* role="status".*?</div>`)
 
-// awaitPage waits until the top of the page has a problem of a class, "warn" or "outage", or until it has none.
+// awaitPage waits until the page's verdict has a class, such as "warn" or "outage", or until it has another.
 func (s *site) awaitPage(t *testing.T, class string, has bool) {
 	t.Helper()
 	marked := regexp.MustCompile(`class="[^"]*\b(` + class + `)\b`)
@@ -107,7 +107,7 @@ func (s *site) wantNoProblem(t *testing.T) {
 			return
 		}
 	}
-	s.awaitPage(t, "warn|outage", false)
+	s.awaitPage(t, "warn|unknown|outage", false)
 }
 
 // awaitLine waits until each of some commands, or each page if it begins with a slash, has a line that matches a pattern.

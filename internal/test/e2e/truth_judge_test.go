@@ -187,7 +187,7 @@ func (m *monitor) firingAs(severity string) (all firingAlerts) {
 }
 
 var (
-	pageProblem = regexp.MustCompile(`<p class="warn( outage)?"><a [^>]*>([^<]*)</a>`)
+	pageProblem = regexp.MustCompile(`<a data-problem="(?:(outage)|\w+)"[^>]*>([^<]*)</a>`)
 	// movingFigure matches times and shares, which differ from one moment or node to the next.
 	movingFigure = regexp.MustCompile(`\b\d+(:\d\d)+|\b[\d.]+(%|s\b)`)
 )
@@ -215,11 +215,10 @@ func (s *truthSite) problemsOnPage(n *testsite.Node) (problems []string) {
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(resp.Body) // A part has no summary.
-	summary := pageSummary.FindString(string(text))
-	if summary == "" {
+	if !pageSummary.Match(text) || !strings.Contains(string(text), "</html>") {
 		return []string{resp.Status + " without a summary"}
 	}
-	for _, found := range pageProblem.FindAllStringSubmatch(summary, -1) {
+	for _, found := range pageProblem.FindAllStringSubmatch(string(text), -1) {
 		problems = append(problems, problemLine(found[1] != "", html.UnescapeString(found[2])))
 	}
 	slices.Sort(problems)

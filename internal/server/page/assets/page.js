@@ -21,7 +21,7 @@ function lost() {
 
 function alive() {
   latest = Date.now();
-  fresh.textContent = "live";
+  fresh.textContent = "live, times in UTC";
   fresh.className = "mark ok";
   stale.textContent = "";
   document.title = title;
