@@ -21,6 +21,7 @@ import (
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/lbsyncd/sitecerts"
 	"rollcall/internal/model/pool"
+	"rollcall/internal/model/route"
 	"rollcall/internal/model/traffic"
 	"rollcall/internal/security/access"
 	"rollcall/internal/security/enroll"
@@ -50,10 +51,14 @@ func everything(t *testing.T) *prometheus.Registry {
 	checks.WithLabelValues("/frontends/fe1", "good")
 	aws := NewAWSRequests()
 	aws.WithLabelValues("ReceiveMessage", "success")
+	routed := registry.New(registry.Options{})
+	if _, err := routed.Put(registry.Key(route.Name("a.test").Key()), registry.PutOptions{Value: "web"}); err != nil {
+		t.Fatal(err)
+	}
 	return NewRegistry("v1", requests, data, checks, aws,
 		NewSilentBalancers(func() int { return 0 }),
 		problems.New(problems.Options{
-			Store: registry.New(registry.Options{}), Ready: func() error { return nil },
+			Store: routed, Ready: func() error { return nil },
 			Elsewhere: func() []string { return nil }, Cluster: func() status.Cluster { return status.Cluster{} },
 		}).Collector(true),
 		NewRegistryCollector(registry.New(registry.Options{}).Stats),

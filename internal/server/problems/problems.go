@@ -1,4 +1,4 @@
-// Package problems exports the verdict of package status as metrics, so that alerts need no judgment of their own.
+// Package problems exports the verdict of package status as metrics, so that alerts and dashboards need no judgment of their own.
 package problems
 
 import (
@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxNamed is how many series name a service. The worst problems get them.
+	// maxNamed is how many series of problems name a service, and how many routes are named. The worst come first.
 	maxNamed = 20
 	// maxKeys is the size of a store beyond which only the services of load balancers are judged.
 	maxKeys = 50_000
@@ -56,6 +56,8 @@ type Exporter struct {
 	store  *snapshot.Store
 	judge  status.Judge
 	latest *memo.Value[*tally]
+
+	routeChanges changeCounter
 }
 
 // New returns an exporter.
@@ -69,6 +71,7 @@ func New(o Options) *Exporter {
 type tally struct {
 	problems  map[series]int
 	balancers map[string]int
+	census    census
 }
 
 type series struct {
@@ -90,6 +93,7 @@ func (e *Exporter) count() *tally {
 	verdict := e.judge.Status(snap, e.opts.Cluster())
 
 	t := &tally{problems: map[series]int{}, balancers: map[string]int{status.StateOff: len(verdict.OffNames(pki.Balancer))}}
+	t.census = e.takeCensus(verdict, snap.At)
 	byName := map[string]string{} // A machine counts once, as it does among the targets of Prometheus.
 	for _, b := range verdict.Balancers {
 		byName[b.Name] = max(byName[b.Name], b.State) // Any other state sorts after "reporting".
@@ -111,14 +115,17 @@ func (e *Exporter) count() *tally {
 
 // serviceOf returns the label of a problem. The fault of a load balancer has none, however many services it hits.
 func (e *Exporter) serviceOf(p status.Problem) string {
-	isSecret := slices.ContainsFunc(e.opts.Secret, func(dir registry.Key) bool { return snapshot.IsAtOrBelow(p.Service, string(dir)) })
-	if isSecret || p.Kind == status.OfBalancer {
+	if e.isSecret(p.Service) || p.Kind == status.OfBalancer {
 		return ""
 	}
 	return text.Printable(p.Service)
 }
 
-// Collector returns the metrics, with or without the names of services.
+func (e *Exporter) isSecret(key string) bool {
+	return slices.ContainsFunc(e.opts.Secret, func(dir registry.Key) bool { return snapshot.IsAtOrBelow(key, string(dir)) })
+}
+
+// Collector returns the metrics, with or without the names of services and routes.
 func (e *Exporter) Collector(withNames bool) prometheus.Collector { return collector{e, withNames} }
 
 type collector struct {
@@ -129,6 +136,9 @@ type collector struct {
 func (collector) Describe(to chan<- *prometheus.Desc) {
 	to <- problemsDesc
 	to <- balancersDesc
+	for _, desc := range censusDescs {
+		to <- desc
+	}
 }
 
 // Collect has a series for every severity and kind, so that a rule can tell whether all nodes agree.
@@ -158,4 +168,5 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, state := range states {
 		to <- prometheus.MustNewConstMetric(balancersDesc, prometheus.GaugeValue, float64(t.balancers[state]), state)
 	}
+	t.census.collect(to, c.withNames)
 }
