@@ -44,9 +44,9 @@ func TestPanelsOfRareResponses(t *testing.T) {
 	}{
 		{"pools", "Write error rate", "200", `{instance="a"}`, 0},
 		{"pools", "Write error rate", "401", `{instance="a"}`, 1},
-		{"fleet", "4xx and 5xx responses per second", "200", `{code="none"}`, 0},
-		{"fleet", "4xx and 5xx responses per second", "500", `{code="500"}`, 1},
-		{"fleet", "/readyz responses, by code", "200", `{code="none"}`, 0},
+		{"resources", "4xx and 5xx responses per second", "200", `{code="none"}`, 0},
+		{"resources", "4xx and 5xx responses per second", "500", `{code="500"}`, 1},
+		{"resources", "/readyz responses, by code", "200", `{code="none"}`, 0},
 	} {
 		path := filepath.Join(t.TempDir(), "test.yaml")
 		writeFile(t, path, fmt.Sprintf(oneResponseTest, c.code, panelQuery(t, c.dashboard, c.title), c.labels, c.value))
