@@ -114,7 +114,7 @@ CHARTFLAGS ?=
 # Programs that the tests start or that the race detector needs; .ci/install-tools knows the package of each.
 DJANGO_TOOLS := /usr/bin/django-admin /usr/bin/gunicorn
 QUICK_TOOLS := haproxy nginx ip nft systemd-nspawn curl openssl jq
-TEST_TOOLS  := $(QUICK_TOOLS) ngx_stream_module.so keepalived redis-server etcd etcdctl promtool mkfs.ext4 cc systemd-analyze \
+TEST_TOOLS  := $(QUICK_TOOLS) ngx_stream_module.so keepalived redis-server etcd etcdctl prometheus promtool mkfs.ext4 cc systemd-analyze \
 	chromium-headless-shell ansible-playbook pebble $(DJANGO_TOOLS)
 BENCH_TOOLS := etcd wrk ip
 LBSYNC_TOOLS := haproxy nginx

@@ -51,7 +51,8 @@ func startMonitorWith(t *testing.T, global, ca string, jobs map[string][]string)
 	for pattern, short := range map[string]string{`for: \w+`: "for: 1s", `\[\d+m\]`: "[5s]", `\[\d+m:\w+\]`: "[5s:1s]"} {
 		rules = regexp.MustCompile(pattern).ReplaceAll(rules, []byte(short))
 	}
-	dir, address, count := t.TempDir(), nodetest.FreeAddress(t), 0
+	dir := t.TempDir()
+	count := 0
 	config := []byte("global: " + global + "\nrule_files: [rules.yaml]\nscrape_configs:\n")
 	for job, targets := range jobs {
 		config = fmt.Appendf(config, "  - job_name: %s\n    static_configs: [{targets: ['%s']}]\n", job, strings.Join(targets, "','"))
@@ -61,9 +62,7 @@ func startMonitorWith(t *testing.T, global, ca string, jobs map[string][]string)
 		count += len(targets)
 	}
 	putFile(t, filepath.Join(dir, "rules.yaml"), string(rules))
-	nodetest.NewProcess(t, &lbtest.Log{}, []string{}, lbtest.Program(t, "prometheus"), "--web.listen-address="+address,
-		"--config.file="+putFile(t, filepath.Join(dir, "prometheus.yml"), string(config)), "--storage.tsdb.path="+dir).Run(t)
-	m := &monitor{t, "http://" + address}
+	m := startPrometheus(t, dir, string(config))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log("alerts:", textAt(m.base+"/api/v1/query?query=ALERTS"))
@@ -71,6 +70,15 @@ func startMonitorWith(t *testing.T, global, ca string, jobs map[string][]string)
 	})
 	m.await(fmt.Sprintf("sum(up) == %d", count))
 	return m
+}
+
+// startPrometheus keeps its configuration and its data in a directory.
+func startPrometheus(t *testing.T, dir, config string) *monitor {
+	t.Helper()
+	address := nodetest.FreeAddress(t)
+	nodetest.NewProcess(t, &lbtest.Log{}, []string{}, lbtest.Program(t, "prometheus"), "--web.listen-address="+address,
+		"--config.file="+putFile(t, filepath.Join(dir, "prometheus.yml"), config), "--storage.tsdb.path="+dir).Run(t)
+	return &monitor{t, "http://" + address}
 }
 
 // await waits until a query has a result.

@@ -35,11 +35,22 @@ type panel struct {
 	Title   string   `json:"title"`
 	Targets []target `json:"targets"`
 
+	GridPos     struct{ Y, H int }
+	FieldConfig struct {
+		Defaults  fieldConfig
+		Overrides []override
+	}
+	Options struct {
+		TextMode      string
+		ReduceOptions struct{ Calcs []string }
+	}
+
 	series int // how many of Prometheus's answers have data
 }
 
 type target struct {
-	Expr string `json:"expr"`
+	Expr, LegendFormat string
+	Instant, Range     bool
 }
 
 // readDashboards reads all dashboards of a directory, by their names.

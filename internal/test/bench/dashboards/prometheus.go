@@ -18,8 +18,8 @@ const (
 	rateInterval = 4 * scrapeInterval
 )
 
-// ask has Prometheus answer all panels of a dashboard, with the variables filled in as Grafana does when it is opened.
-func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past v1.Range) error {
+// open fills in the variables, as Grafana does.
+func (d *dashboard) open(ctx context.Context, prometheus v1.API) error {
 	d.values["__rate_interval"] = rateInterval.String()
 	for _, v := range d.Templating.List {
 		if v.Type == "datasource" {
@@ -30,6 +30,14 @@ func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past v1.Range) e
 			return err
 		}
 		d.values[v.Name] = value
+	}
+	return nil
+}
+
+// ask has Prometheus answer all panels of a dashboard.
+func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past v1.Range) error {
+	if err := d.open(ctx, prometheus); err != nil {
+		return err
 	}
 	for _, p := range d.panels() {
 		for _, t := range p.Targets {
@@ -43,7 +51,8 @@ func (d *dashboard) ask(ctx context.Context, prometheus v1.API, past v1.Range) e
 	return nil
 }
 
-// value is all for a variable that can be all, else the first of its values. One without values is an error.
+// value is all for a variable that can be all, else the first of its values. One without values is an error, except for the
+// namespace, which only Kubernetes has. Grafana offers "All" even then.
 func (d *dashboard) value(ctx context.Context, prometheus v1.API, v variable) (string, error) {
 	selector, label, err := v.asks()
 	if err != nil {
@@ -56,7 +65,8 @@ func (d *dashboard) value(ctx context.Context, prometheus v1.API, v variable) (s
 	if err != nil {
 		return "", err
 	}
-	if len(values) == 0 {
+	isOptional := v.Name == "namespace" && v.AllValue != ""
+	if len(values) == 0 && !isOptional {
 		return "", fmt.Errorf("variable %s has no values: %s", v.Name, selector)
 	}
 	if v.AllValue != "" {
@@ -69,6 +79,9 @@ func (d *dashboard) answer(ctx context.Context, prometheus v1.API, t target, pas
 	expr, err := d.expand(t.Expr)
 	if err != nil {
 		return nil, err
+	}
+	if t.Instant {
+		past.Start = past.End // A range of one step is evaluated as an instant query is.
 	}
 	value, _, _, err := prometheus.QueryRange(ctx, expr, past)
 	if err != nil {

@@ -42,8 +42,8 @@ func (r *rig) start(ctx context.Context) error {
 	if err := r.makeTLS(ctx); err != nil {
 		return err
 	}
-	var addrs []string // of nodes for clients, of nodes for each other, of lbsync and Prometheus
-	for range 2*nodes + 2 {
+	var addrs []string // of nodes for clients, of nodes for each other, of lbsync, Prometheus and the agent
+	for range 2*nodes + 3 {
 		addr, err := ports.FreeAddr(ctx)
 		if err != nil {
 			return err
@@ -57,7 +57,10 @@ func (r *rig) start(ctx context.Context) error {
 	if err := r.startBalancer(ctx, rest[0]); err != nil {
 		return err
 	}
-	return r.startPrometheus(ctx, rest[1], clients, rest[0])
+	if err := r.startAgent(ctx, rest[2]); err != nil {
+		return err
+	}
+	return r.startPrometheus(ctx, rest[1], clients, rest[0], rest[2])
 }
 
 // makeTLS makes one certificate for all on this machine, and a client that trusts it. It holds for as long as those that are
@@ -137,12 +140,20 @@ func (r *rig) startBalancer(ctx context.Context, status string) error {
 	return err
 }
 
-func (r *rig) startPrometheus(ctx context.Context, addr string, clients []string, status string) error {
+// startAgent registers a host of a service that no load balancer follows.
+func (r *rig) startAgent(ctx context.Context, metrics string) error {
+	_, err := r.launch(ctx, "agent", "http://"+metrics+"/metrics", r.Registry, "register", "--endpoints", strings.Join(r.urls, ","),
+		"--cacert", r.cert, "--metrics-listen", metrics, "--key", "/caches/agent", "--value", "127.0.0.1:6379")
+	return err
+}
+
+func (r *rig) startPrometheus(ctx context.Context, addr string, clients []string, status, agent string) error {
 	config := filepath.Join(r.Dir, "prometheus.yaml")
 	job := fmt.Sprintf("scheme: https, tls_config: {ca_file: %q}", r.cert)
 	text := fmt.Sprintf("global: {scrape_interval: %s, scrape_timeout: %s}\nscrape_configs:\n"+
 		"  - {job_name: rollcall, %s, static_configs: [%s]}\n  - {job_name: rollcall-lbsync, %s, static_configs: [%s]}\n",
 		scrapeInterval, scrapeInterval, job, targets("node-1", clients[0])+", "+targets("node-2", clients[1])+", "+targets("node-3", clients[2]), job, targets("lbsync", status))
+	text += fmt.Sprintf("  - {job_name: rollcall-agent, static_configs: [%s]}\n", targets("agent", agent))
 	if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
-// Package dashboards checks that each panel of the chart's dashboards has data: it runs three nodes, lbsync and a
+// Package dashboards checks that each panel of the chart's dashboards has data: it runs three nodes, an agent, lbsync and a
 // HAProxy under some load, has a Prometheus scrape them, kills a node and starts it again, and then asks Prometheus what
 // every panel asks, with the variables filled in as Grafana does. A panel without data is a failure.
+//
+// [Tiles] tells tests what Grafana would show in the stat panels.
 package dashboards
 
 import (
