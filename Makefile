@@ -263,9 +263,11 @@ $(RELEASED_PROGRAM):
 	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $(RELEASED) | tar -x -C "$$tree" && \
 		CGO_ENABLED=0 $(GO) build -C "$$tree" -trimpath $(LESS_GC) -o $(CURDIR)/$@ ./cmd/registry
 
-screenshots: ## Update the README's screenshot of the status page.
-	@.ci/install-tools chromium-headless-shell
-	@$(GO) test -run '^TestScreenshot$$' -count=1 ./internal/server/page -page.screenshot=$(CURDIR)/docs/page.webp
+screenshots: ## Take pictures of the status page in .cache/screenshots, and update the README's.
+	@.ci/install-tools chromium-headless-shell /usr/share/doc/fonts-inter
+	@mkdir -p .cache/screenshots
+	@$(GO) test -run '^TestScenes$$' -count=1 ./internal/server/page -page.pictures=$(CURDIR)/.cache/screenshots
+	@cp .cache/screenshots/deploying-desktop.webp docs/page.webp
 
 page-load: ## Load-test the status page with 5,000 changing hosts: make page-load PAGE_LOAD=10m.
 	@.ci/install-tools chromium-headless-shell

@@ -170,7 +170,8 @@ func TestDemo(t *testing.T) {
 		}
 	}
 	for _, change := range []string{"shop.test to canary=50 frontends=50", "fe3 drained", "fe3 undrained"} {
-		lbtest.Eventually(t, patience, "the page has "+change, func() bool { return strings.Contains(fetch(t, http.MethodGet, node+"/ui"), change) })
+		isShown := func() bool { return strings.Contains(fetch(t, http.MethodGet, node+"/ui"), change) }
+		lbtest.Eventually(t, patience, "the page has "+change, isShown)
 	}
 	if got := runCommand(t.Context(), testEnv(strings.Fields(found(t, text, ` (lbsync status .*)`)))); got.code != 0 || !strings.Contains(got.stdout, "/frontends") {
 		t.Errorf("lbsync status: %+v", got)

@@ -202,7 +202,8 @@ func (g *golden) get(target string) {
 	fmt.Fprintf(&g.transcript, "$ GET %s\n%s[status %d]\n\n", target, text, resp.StatusCode)
 }
 
-// visibleText returns the text of a page, with a line for each block and a bar before each value. Warnings begin with (!), outages with (!!).
+// visibleText returns the text of a page, with a line for each block and a bar before each value.
+// Warnings begin with (!), outages with (!!).
 func visibleText(page string) string {
 	var all, lines strings.Builder
 	for tokens := html.NewTokenizer(strings.NewReader(page)); tokens.Next() != html.ErrorToken; {

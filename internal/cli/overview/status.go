@@ -16,9 +16,6 @@ import (
 	"rollcall/registry/client"
 )
 
-// maxRollbacks is for how many failing routes the previous target is looked up.
-const maxRollbacks = 5
-
 // ReadStatus checks the whole cluster. It fails if no node serves keys.
 func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error) {
 	src.WithHTTPS = true
@@ -26,23 +23,15 @@ func ReadStatus(ctx context.Context, src snapshot.Source) (*status.Status, error
 	if err != nil {
 		return nil, err
 	}
-	c := status.Cluster{Previous: map[route.Name]route.Target{}}
+	var c status.Cluster
 	if c.Nodes, err = readNodes(ctx, src.Client); err != nil {
 		return nil, err
 	}
 	if err := readJoined(ctx, enroll.Admin{Client: src.Client}, snap, &c); err != nil {
 		return nil, err
 	}
-	var judge status.Judge
-	s := judge.Status(snap, c)
-	for _, r := range s.Routes {
-		if r.Health == status.Outage && !r.IsHealthOfSite && len(c.Previous) < maxRollbacks {
-			c.Previous[r.Name] = src.PreviousTarget(ctx, r.Name)
-		}
-	}
-	if len(c.Previous) > 0 {
-		s = judge.Status(snap, c)
-	}
+	previous := func(name route.Name) route.Target { return src.PreviousTarget(ctx, name) }
+	s := new(status.Judge).StatusWithRollbacks(snap, c, previous)
 	for i := range s.Routes {
 		s.Routes[i].Sides = s.SidesOf(&s.Routes[i])
 	}

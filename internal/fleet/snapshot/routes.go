@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
+	"rollcall/registry"
 	"rollcall/registry/client"
 )
 
@@ -123,6 +124,9 @@ const pastTimeout = time.Second
 
 // PreviousTarget returns what the operator's route had before its present value; zero if the node does not remember one.
 func (s Source) PreviousTarget(ctx context.Context, name route.Name) route.Target {
+	if s.Store != nil {
+		return s.Store.previousTarget(name)
+	}
 	ctx, cancel := context.WithTimeout(ctx, pastTimeout)
 	defer cancel()
 	f, exists, _ := s.Get(ctx, name.Key()) // Without an answer, nobody knows.
@@ -136,6 +140,19 @@ func (s Source) PreviousTarget(ctx context.Context, name route.Name) route.Targe
 			return previous
 		}
 		index = change.PrevNode.ModifiedIndex
+	}
+	return route.Target{}
+}
+
+func (s *Store) previousTarget(name route.Name) route.Target {
+	for _, e := range slices.Backward(s.store.Events(registry.Key(name.Key()))) {
+		switch {
+		case e.Prev == nil || IsRemoval(e) || s.hides(name.Key()):
+			return route.Target{}
+		case e.Prev.Value != e.Node.Value:
+			previous, _ := route.ParseTarget(e.Prev.Value) // An invalid one is zero.
+			return previous
+		}
 	}
 	return route.Target{}
 }

@@ -46,8 +46,8 @@ func (s *Status) addNodes() {
 
 func (s *Status) addNode(n *Node) {
 	const actionLog = `Check its log: "journalctl -u rollcall-registry". See docs/troubleshooting.md.`
-	add := func(severity Health, what, action string) {
-		s.add(Problem{Severity: severity, Text: "Node " + n.Name + what, Action: action, Kind: OfNode, Subject: n.Name})
+	add := func(what, action string) {
+		s.add(Problem{Severity: Degraded, Text: "Node " + n.Name + what, Action: action, Kind: OfNode, Subject: n.Name})
 	}
 	switch n.State = NodeReady; {
 	case !n.MissingSince.IsZero():
@@ -63,10 +63,10 @@ func (s *Status) addNode(n *Node) {
 		}.at(origin{absentMachine, n.Name}))
 	case len(n.Readiness.Failures) > 0:
 		n.State = "not_ready"
-		add(Degraded, " is not ready: "+strings.Join(n.Readiness.Failures, "; "), actionLog)
+		add(" is not ready: "+strings.Join(n.Readiness.Failures, "; "), actionLog)
 	}
 	if n.MissingSince.IsZero() && s.isRevoked(pki.Node, n.Name) {
-		add(Degraded, " is revoked, but runs and receives all data, including secrets",
+		add(" is revoked, but runs and receives all data, including secrets",
 			"Stop it and wipe its disk. If you cannot, rotate the gossip key without it; see docs/cluster.md#a-revoked-node-runs.")
 	}
 	for _, warning := range n.Readiness.Warnings {
@@ -74,9 +74,9 @@ func (s *Status) addNode(n *Node) {
 		switch kind {
 		case "members": // A missing node is listed once.
 		case "ca":
-			add(Degraded, ": "+warning, "Renew it before then, or no machine can reach the nodes. See docs/tls.md#renew-the-ca.")
+			add(": "+warning, "Renew it before then, or no machine can reach the nodes. See docs/tls.md#renew-the-ca.")
 		default:
-			add(Degraded, ": "+warning, actionLog)
+			add(": "+warning, actionLog)
 		}
 	}
 }

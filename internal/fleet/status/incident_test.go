@@ -86,8 +86,8 @@ func TestIncidents(t *testing.T) {
 			killMachine(&f.green, "h0")
 			f.cluster.Nodes = []status.Node{{Name: "h0", MissingSince: time.Now()}, {Name: "n2", MissingSince: time.Now()}}
 		}, []string{
-			"Node h0 is missing", "also: /blue/h0: no heartbeat", "also: /green/h0: no heartbeat", `-> Run "systemctl start rollcall-registry" on h0`,
-			"Node n2 is missing", "-> ",
+			"Node h0 is missing", "also: /blue/h0: no heartbeat", "also: /green/h0: no heartbeat",
+			`-> Run "systemctl start rollcall-registry" on h0`, "Node n2 is missing", "-> ",
 		}},
 		"HAProxy stops": {func(f *farm) {
 			for _, s := range []hoststate.Service{f.blue, f.green} {

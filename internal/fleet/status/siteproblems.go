@@ -222,7 +222,8 @@ func (f *siteFindings) problems() (all []Problem) {
 			names = append(names, fault.site.Name)
 		}
 		first := faults[0]
-		p := Problem{Severity: first.severity, Kind: OfSite, Text: fmt.Sprintf(first.what, Some(names)), Action: first.action, advice: first.advice}
+		p := Problem{Severity: first.severity, Kind: OfSite, Text: fmt.Sprintf(first.what, Some(names)), Action: first.action}
+		p.advice = first.advice
 		if len(first.balancers) > 0 {
 			p.Text += " on " + Some(first.balancers)
 		}

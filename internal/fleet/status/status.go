@@ -66,6 +66,25 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 	return s
 }
 
+// maxRollbacks is for how many failing routes the previous target is looked up.
+const maxRollbacks = 5
+
+// StatusWithRollbacks is like [Judge.Status], and fills [Cluster.Previous] for the routes that have an outage.
+func (j *Judge) StatusWithRollbacks(snap *snapshot.Snapshot, c Cluster, previous func(route.Name) route.Target) *Status {
+	s := j.Status(snap, c)
+	c.Previous = map[route.Name]route.Target{}
+	for i := range s.Routes {
+		r := &s.Routes[i]
+		if r.Health == Outage && !r.IsHealthOfSite && len(c.Previous) < maxRollbacks {
+			c.Previous[r.Name] = previous(r.Name)
+		}
+	}
+	if len(c.Previous) == 0 {
+		return s
+	}
+	return j.Status(snap, c)
+}
+
 func (j *Judge) judge(snap *snapshot.Snapshot, c Cluster) *Status {
 	if j.of != snap.Routes {
 		j.of, j.routes = snap.Routes, newRouteList(snap.Routes)

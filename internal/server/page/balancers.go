@@ -28,7 +28,7 @@ type chip struct {
 }
 
 var balancerTones = map[string]tone{
-	status.BalancerReporting: toneOK, status.BalancerSilent: toneUnknown, status.BalancerStopped: toneOutage, status.BalancerWaiting: toneIdle,
+	status.BalancerReporting: toneOK, status.BalancerSilent: toneUnknown, status.BalancerStopped: toneWarn, status.BalancerWaiting: toneIdle,
 }
 
 // balancerBlock renders the load balancers. It has no items if there are none.
@@ -41,6 +41,9 @@ func (p *Page) balancerBlock(l *look) block {
 		c := chip{Name: l.names.Replace(b.String()), State: b.State, About: b.Kind, Tone: balancerTones[b.State]}
 		if since := p.silentSince(b.Balancer); !since.IsZero() {
 			c.State += " since " + text.Clock(since, l.at)
+		}
+		if b.Stopped && l.status.Health == status.Outage {
+			c.Tone = toneOutage
 		}
 		if c.Tone == toneOK && differs[b.String()] {
 			c.State = "differs from the registry"

@@ -155,7 +155,8 @@ func TestLive(t *testing.T) {
 	register("fe2", 0)
 	b := open(t, n.URL())
 	b.sees("live", "fe2 10.0.1.1:8080 up")
-	eval[any](b, `document.querySelector(".tile a").focus(); document.body.style.minHeight = "3000px"; document.body.style.overflowAnchor = "none"; scrollTo(0, 40)`)
+	eval[any](b, `document.querySelector(".tile a").focus();
+		document.body.style.minHeight = "3000px"; document.body.style.overflowAnchor = "none"; scrollTo(0, 40)`)
 
 	register("fe0", 0)
 	b.sees("fe0 10.0.1.1:8080 up")

@@ -20,7 +20,7 @@ import (
 // press follows the link, or presses the button, with a text, and waits until the next page has some texts.
 func (b *tab) press(text string, then ...string) {
 	b.t.Helper()
-	eval[any](b, fmt.Sprintf(`[...document.querySelectorAll("a, button, summary")].find(e => e.textContent.startsWith(%q)).focus(); null`, text))
+	eval[any](b, fmt.Sprintf(`[...document.querySelectorAll("a, button, summary")].find(e => e.textContent.startsWith(%q)).focus()`, text))
 	b.do(chromedp.KeyEvent(kb.Enter))
 	b.sees(then...)
 }

@@ -27,7 +27,8 @@ func (b *tab) says(tone, text string) {
 	b.t.Helper()
 	b.sees(text)
 	lbtest.Eventually(b.t, patience, "the verdict is "+tone, func() bool {
-		got := eval[[]string](b, `{ const v = document.querySelector("[role=status]"); [v.className, v.children[0].textContent, document.title] }`)
+		got := eval[[]string](b, `{ const v = document.querySelector("[role=status]");
+			[v.className, v.children[0].textContent, document.title] }`)
 		return got[0] == "verdict "+tone && strings.HasPrefix(got[2], got[1]+": ")
 	})
 }

@@ -70,7 +70,7 @@ func TestMarks(t *testing.T) {
 	}{
 		"a host is drained":       {key: drain.Key("/services/web/web1"), want: "TIME web1 drained"},
 		"a machine is drained":    {key: drain.Key("web2"), want: "TIME web2 drained"},
-		"a host stops":            {key: "/services/web/web3", value: `{"addr":"10.0.1.3:8080","state":"drain"}`, want: "TIME web3 drained itself"},
+		"a host stops":            {key: "/services/web/web3", value: `{"addr":"10.0.1.3","state":"drain"}`, want: "TIME web3 drained itself"},
 		"a route leaves":          {key: shop.Key(), value: "api", want: "TIME shop.example.com to api"},
 		"another host is drained": {key: drain.Key("/services/web-next/web4")},
 		"another route changes":   {key: route.Name("api.example.com").Key(), value: "web-next"},

@@ -77,7 +77,8 @@ func TestBrowserUnderLoad(t *testing.T) {
 		return eval[int](b, `(gc(), performance.memory.usedJSHeapSize)`) >> 10
 	}
 	eval[any](b, `window.tasks = []; new PerformanceObserver(l => tasks.push(...l.getEntries().map(e => e.duration))).observe({type: "longtask"});
-		window.rows = 0; new MutationObserver(l => rows += l.length).observe(document.querySelector(".row ul"), {childList: true, subtree: true, characterData: true}); null`)
+		window.rows = 0; new MutationObserver(l => rows += l.length)
+			.observe(document.querySelector(".row ul"), {childList: true, subtree: true, characterData: true}); null`)
 	nodetest.Eventually(t, "the page changes: true", func() string { return fmt.Sprintf("the page changes: %t", eval[bool](b, "rows > 0")) })
 	begin := memory()
 	time.Sleep(*loadTime / 2)

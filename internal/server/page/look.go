@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/route"
 )
 
 const (
@@ -65,7 +66,8 @@ func (p *Page) newLook(now time.Time) *look {
 		l.frames = p.history.until(context.Background(), now, source.Elsewhere)
 		l.events = p.recentEvents(l.snap)
 	}
-	l.status = p.judge.Status(l.snap, p.cluster(notReady))
+	previous := func(name route.Name) route.Target { return source.PreviousTarget(context.Background(), name) }
+	l.status = p.judge.StatusWithRollbacks(l.snap, p.cluster(notReady), previous)
 	l.names = shortNames(l.status.Balancers)
 	for _, s := range l.status.Services {
 		l.services = append(l.services, newService(s, now))
@@ -106,8 +108,8 @@ func (l *look) host(key string) (*snapshot.Service, *hoststate.Summary) {
 }
 
 // service returns the verdict on a service of the snapshot.
-func (l *look) service(of *snapshot.Service) *service {
-	return l.services[slices.Index(l.snap.Services, of)]
+func (l *look) service(of *snapshot.Service) *status.Service {
+	return l.status.Services[slices.Index(l.snap.Services, of)]
 }
 
 // lookAgain has the next look show what a viewer has just changed.

@@ -103,6 +103,20 @@ func TestManyRoutes(t *testing.T) { //nolint:paralleltest // It counts allocatio
 	})
 }
 
+// After a switch to a service that fails, the page offers the way back.
+func TestRollback(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(t)
+		for _, target := range []string{"web", "web-next", "web-next"} {
+			s.set(route.Name("shop.example.com").Key(), target)
+		}
+		s.services["web-next"].failing = 1
+		s.play(time.Minute)
+		wantText(t, textOf(s.show("web")), "What to do: Roll back with registry route set shop.example.com web. ")
+	})
+}
+
 // Reports about routes reveal no secret route, and nothing about a secret service.
 func TestSecretRoutes(t *testing.T) {
 	t.Parallel()

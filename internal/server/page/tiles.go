@@ -10,73 +10,35 @@ import (
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/pool"
-	"rollcall/internal/model/traffic"
 )
 
 // maxGone is how many hosts of a service are shown that are replaced, or of which only a drain is left.
 const maxGone = 20
 
-// A service is a verdict with the tones of its hosts.
+// A service is a verdict with those on its hosts.
 type service struct {
 	*status.Service
-	tones []tone // in the order of the hosts
-	// hosts counts as healthy those that the page shows in green.
-	hosts status.HostCount
+	conditions []status.Condition // in the order of the hosts
+	hosts      status.HostCount
 }
 
 func newService(of *status.Service, now time.Time) *service {
-	s := &service{Service: of, tones: make([]tone, len(of.Of.Hosts))}
+	s := &service{Service: of, conditions: make([]status.Condition, len(of.Of.Hosts))}
 	for i := range of.Of.Hosts {
-		h := &of.Of.Hosts[i]
-		s.tones[i] = s.toneOf(h, now)
-		if s.tones[i] == toneOK {
+		s.conditions[i] = of.ConditionOf(&of.Of.Hosts[i], now)
+		if s.conditions[i] == status.HostHealthy {
 			s.hosts.Healthy++
 		}
-		if !s.isPast(h) {
+		if s.conditions[i] != status.HostPast {
 			s.hosts.All++
 		}
 	}
 	return s
 }
 
-// isPast reports whether a host is replaced, or only its drain is left.
-func (s *service) isPast(h *hoststate.Summary) bool {
-	isReplaced := h.State == hoststate.WordMissing && s.Of.Missing[h.Name].IsReplaced
-	return isReplaced || h.State == hoststate.WordGone && h.IsDrained && h.Addr == ""
-}
-
-func (s *service) toneOf(h *hoststate.Summary, now time.Time) tone {
-	hasFault := status.Fault(s.Of, h, now) != ""
-	switch {
-	case s.isPast(h), hasFault && s.IsUnused && s.Worst == status.OK:
-		return toneIdle
-	case hasFault && s.Worst == status.Outage, s.failsVisitors(h):
-		return toneOutage
-	case hasFault:
-		return toneWarn
-	case h.Word() == string(hoststate.Unknown):
-		return toneUnknown
-	case h.IsDrained, h.State == hoststate.WordDrain:
-		return toneDrain
-	case !status.IsFollowed(s.Of, h, now):
-		return toneWarn
-	case h.State == hoststate.WordUp && s.isServed(h):
-		return toneOK
-	}
-	return toneIdle
-}
-
-// isServed reports whether some running load balancer has a host in service.
-func (s *service) isServed(h *hoststate.Summary) bool {
-	return s.Of.Count(func(b *hoststate.Balancer) bool { return b.Runs() && b.Has(h.Name) }) > 0
-}
-
-// failsVisitors reports whether a host has a part in an outage, even if it passes its checks.
-func (s *service) failsVisitors(h *hoststate.Summary) bool {
-	return s.Worst == status.Outage && s.Of.Count(func(b *hoststate.Balancer) bool {
-		hasFailed := b.Traffic.Verdict == traffic.Hanging || b.Traffic.Partial || b.Traffic.Hosts[b.AddressOf(h)].Failed > 0
-		return b.Runs() && b.Traffic.FailsNow() && b.Has(h.Name) && hasFailed
-	}) > 0
+var hostTones = map[status.Condition]tone{
+	status.HostIdle: toneIdle, status.HostHealthy: toneOK, status.HostDrained: toneDrain, status.HostFaulty: toneWarn,
+	status.HostFailing: toneOutage, status.HostUnknown: toneUnknown, status.HostPast: toneIdle,
 }
 
 // search returns the indexes of the hosts whose key, address, state, zone or machine has a lower-case text.
@@ -96,12 +58,12 @@ func (s *service) search(query string) (found []int) {
 func (s *service) mostUrgent(hosts []int, most int) []int {
 	var faulty, drained, others, past []int
 	for _, i := range hosts {
-		switch {
-		case s.isPast(&s.Of.Hosts[i]):
+		switch s.conditions[i] {
+		case status.HostPast:
 			past = append(past, i)
-		case s.tones[i] == toneWarn, s.tones[i] == toneOutage:
+		case status.HostFaulty, status.HostFailing:
 			faulty = append(faulty, i)
-		case s.tones[i] == toneDrain:
+		case status.HostDrained:
 			drained = append(drained, i)
 		default:
 			others = append(others, i)
@@ -141,16 +103,16 @@ type renderedTile struct {
 	element
 }
 
-func (l *look) tileOf(s *service, h *hoststate.Summary) tile {
+func (l *look) tileOf(s *status.Service, h *hoststate.Summary) tile {
 	t := tile{
 		Path: s.Of.Key(h.Name), Key: h.Name, Machine: h.Machine, Addr: h.Addr, Zone: h.Zone,
-		Tone: s.toneOf(h, l.at), State: h.Word(), Note: l.names.Replace(noteOf(h)), Since: text.Clock(h.Since, l.at),
+		Tone: hostTones[s.ConditionOf(h, l.at)], State: h.Word(), Note: l.names.Replace(noteOf(h)), Since: text.Clock(h.Since, l.at),
 		Expiry: expiry(s.Of.Entries[h.Name]), Check: l.names.Replace(h.Check),
 		Balancers: l.names.Replace(h.ServedBy), IsFollowed: status.IsFollowed(s.Of, h, l.at),
 		IsDrained: h.IsDrained, IsOutlier: h.IsOutlier,
 	}
 	t.IsFree = h.IsDrained && l.snap.IsSafeToStop(t.Path)
-	if s.isServed(h) { // The figures of any other are those of requests that it no longer gets.
+	if s.IsServed(h) { // The figures of any other are those of requests that it no longer gets.
 		counted := s.Of.TrafficOf(h)
 		t.figures = newFigures(counted)
 		t.perSecond = counted.PerSecond()
@@ -190,7 +152,7 @@ func (l *look) tilesOf(s *service, hosts []int) []tile {
 	all := make([]tile, len(hosts))
 	busiest := 0.0
 	for i, host := range hosts {
-		all[i] = l.tileOf(s, &s.Of.Hosts[host])
+		all[i] = l.tileOf(s.Service, &s.Of.Hosts[host])
 		busiest = max(busiest, all[i].perSecond)
 	}
 	for i := range all {

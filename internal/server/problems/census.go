@@ -15,7 +15,7 @@ import (
 
 var (
 	hostsDesc        = prometheus.NewDesc("rollcall_hosts", "Hosts of all services, by state.", []string{"state"}, nil)
-	healthyHostsDesc = prometheus.NewDesc("rollcall_healthy_hosts", "Hosts that get requests and pass their checks.", nil, nil)
+	healthyHostsDesc = prometheus.NewDesc("rollcall_healthy_hosts", "Hosts that are in service and have no fault.", nil, nil)
 	routesDesc       = prometheus.NewDesc("rollcall_routes", "Routes, by health.", []string{"health"}, nil)
 	splitRoutesDesc  = prometheus.NewDesc("rollcall_split_routes", "Routes with two services.", nil, nil)
 	routeChangesDesc = prometheus.NewDesc("rollcall_route_changes_total", "Routes found added, changed or removed.", nil, nil)
@@ -57,9 +57,10 @@ func (e *Exporter) takeCensus(verdict *status.Status, now time.Time) census {
 		for state, n := range service.Hosts {
 			c.hosts[state] += n
 		}
-		isUnobserved := service.Balancers > 0 && service.Reporting == 0
-		if !isUnobserved {
-			c.healthyHosts += service.Of.Healthy(now)
+		for i := range service.Of.Hosts {
+			if !service.IsUnused && service.ConditionOf(&service.Of.Hosts[i], now) == status.HostHealthy {
+				c.healthyHosts++
+			}
 		}
 	}
 	for i := range verdict.Routes {

@@ -60,7 +60,7 @@ func TestCensusOfLargeClusterIsBounded(t *testing.T) {
 
 		got := values(t, e.Collector(true))
 		for series, want := range map[string]float64{
-			"rollcall_hosts up": 5000, "rollcall_healthy_hosts": 5000, "rollcall_routes no_balancer": 10000, "rollcall_split_routes": 1,
+			"rollcall_hosts up": 5000, "rollcall_healthy_hosts": 0, "rollcall_routes no_balancer": 10000, "rollcall_split_routes": 1,
 			"rollcall_route_share z.test s2": 0.1,
 		} {
 			if got[series] != want {

@@ -97,10 +97,11 @@ func TestTilesWhenHostsFail(t *testing.T) {
 		h.set(t, testsite.FailsPages)
 	}
 	failing := wellTiles.with(tiles{
-		"Fleet/Status":   "outage (red)",
-		"Fleet/Errors":   "# (orange)|# (red)",
-		"Fleet/Problems": "outage service 1 (red)",
-		"Fleet/Routes":   "outage 1 (red)",
+		"Fleet/Status":        "outage (red)",
+		"Fleet/Healthy hosts": "0 (red)",
+		"Fleet/Errors":        "# (orange)|# (red)",
+		"Fleet/Problems":      "outage service 1 (red)",
+		"Fleet/Routes":        "outage 1 (red)",
 	})
 	s.awaitTiles(t, "the hosts return errors", failing)
 
@@ -109,7 +110,6 @@ func TestTilesWhenHostsFail(t *testing.T) {
 		h.set(t, testsite.Dead)
 	}
 	s.awaitTiles(t, "all hosts have died", failing.with(tiles{
-		"Fleet/Healthy hosts":                    "0 (red)",
 		"Fleet/Problems":                         "*outage service 1 (red)",
 		"Fleet/Agents":                           "down 3 (red)",
 		"Pools/Heartbeats per second":            anyNumber,
