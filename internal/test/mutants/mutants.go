@@ -130,6 +130,7 @@ var groups = []struct {
 	{ownRulesMutants, ownRulesTests},
 	{remoteMutants, remoteTests},
 	{uiMutants, uiTests},
+	{pageMutants, pageTests},
 	{startingMutants, startingTests},
 	{strayMutants, strayTests},
 	{selfIssuedMutants, selfIssuedTests},
