@@ -276,8 +276,9 @@ func TestAccountURLIsKnownBeforeAnyOrder(t *testing.T) {
 	withCA(t, 3, testca.Faults{}, func(c *cluster, ca *testca.CA) {
 		c.set(shop.Key(https.ModesDir), string(https.Off))
 		for _, server := range []string{"https://first.test/", "https://second.test/"} {
+			beforeLogin := c.state().With(map[string]string{https.CAKey: server + "directory"})
+			c.expect(beforeLogin.AccountURL == "", "no account of another CA")
 			c.set(https.CAKey, server+"directory")
-			c.expect(c.state().AccountURL == "", "no account of another CA")
 			time.Sleep(2 * time.Hour)
 			c.expect(c.state().AccountURL == server+"account/"+c.account().Thumbprint(), "the account's URL")
 		}
