@@ -15,7 +15,7 @@ const (
 	bytesPerMinute = 8 << 10
 	minCost        = 30 * time.Second
 	// New figures may be written while no more than credit is owed, and minGap apart unless they have the first requests.
-	// A problem that begins or ends has urgentCredit.
+	// With a larger debt they come at half the rate, which pays it off. A problem that begins or ends has urgentCredit.
 	credit       = time.Minute
 	urgentCredit = 8 * time.Minute
 	minGap       = 10 * time.Second
@@ -64,9 +64,10 @@ func (p *Publisher) Publish(ctx context.Context, now time.Time, put Put, root st
 	if len(problems) < len(p.problems) { // The size of a summary must not prolong a problem.
 		limit += costOf(p.text) - minCost
 	}
-	isDue := p.wasIdle && !s.isIdle() || now.Sub(p.changedAt) >= minGap
+	age := now.Sub(p.changedAt)
+	isDue := owed <= credit && (age >= minGap || p.wasIdle && !s.isIdle()) || age >= 2*costOf(p.text)
 	switch {
-	case isUrgent && owed <= limit, !maps.Equal(failing, p.failing) && owed <= hostCredit, owed <= credit && isDue:
+	case isUrgent && owed <= limit, !maps.Equal(failing, p.failing) && owed <= hostCredit, isDue:
 		text = s.Text()
 	case isUrgent && len(p.problems) == 0:
 		p.text = "" // It says that all is well, which is not true any more. Let it expire.

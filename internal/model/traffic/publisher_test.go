@@ -190,3 +190,15 @@ func TestFirstRequestsAreNotDelayed(t *testing.T) {
 		t.Error(s.value)
 	}
 }
+
+// Faults use up the credit. The errors of the last one must not stand for minutes as those of the last minute.
+func TestFiguresMoveAfterFaults(t *testing.T) {
+	t.Parallel()
+	s := newSink()
+	s.run(30*time.Second, func(i int) Summary { return fleetOf(1, 3, 7, []Verdict{Answering, Failing}[i%2]) })
+	before := s.value
+	s.run(time.Minute, func(int) Summary { return fleetOf(1, 3, 8, Answering) })
+	if s.value == before {
+		t.Error("the figures are a minute old")
+	}
+}
