@@ -197,10 +197,13 @@ func (g *golden) get(target string) {
 	}
 	text := strings.Join(strings.Fields(string(body)), " ") + "\n"
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") {
-		text = visibleText(text)
+		text = visibleText(graphs.ReplaceAllString(text, ""))
 	}
 	fmt.Fprintf(&g.transcript, "$ GET %s\n%s[status %d]\n\n", target, text, resp.StatusCode)
 }
+
+// graphs depend on when the node has taken its samples.
+var graphs = regexp.MustCompile(`<div [^>]*class="graph">.*?</div>`)
 
 // visibleText returns the text of a page, with a line for each block and a bar before each value.
 // Warnings begin with (!), outages with (!!).
@@ -227,10 +230,12 @@ func markOf(tag html.Token) (mark string) {
 	switch tag.Data {
 	case "dd":
 		mark = " | "
-	case "p", "div", "dt", "li", "h1", "h2", "form", "summary", "br":
+	case "p", "dt", "li", "h1", "h2", "form", "summary", "br":
 		mark = "\n"
 	case "button":
 		mark = " "
+	case "div":
+		mark = strings.Repeat("\n", min(len(tag.Attr), 1)) // A plain one continues its line.
 	}
 	for _, a := range tag.Attr {
 		switch {

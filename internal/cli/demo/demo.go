@@ -54,6 +54,7 @@ func (d *Demo) Run(ctx context.Context) (err error) {
 	parts := newParts()
 	defer func() { err = errors.Join(err, parts.stop()) }()
 
+	fmt.Fprintln(d.Out, "Starting the demo...")
 	dir, err := os.MkdirTemp("", "rollcall-demo-")
 	if err != nil {
 		return fmt.Errorf("create the demo directory: %w", err)

@@ -16,14 +16,16 @@ import (
 	"rollcall/internal/security/enroll"
 )
 
-// These limits keep the status within the 24 lines of a terminal. Only the names of many unwell services or routes exceed them.
+// These limits keep the status within the 24 lines of a terminal. The names of many unwell services may exceed them.
 const (
-	screenLines = 23 // One is for the prompt.
-	maxProblems = 5
-	maxRelated  = 2
-	maxNames    = 4
+	screenLines  = 23 // One is for the prompt.
+	problemLines = 10
+	maxRelated   = 2
+	maxNames     = 4
 
-	maxProblemsWithRoutes = 3
+	problemLinesWithRoutes = 6
+	// maxListed is how many routes of one health are named below their table, and how many services if all have the same.
+	maxListed = 20
 )
 
 // PrintServices prints a table of services.
@@ -214,7 +216,7 @@ func (s screen) printServices(w io.Writer, room int) error {
 	for _, one := range sorted[shown:] {
 		rest.add(dirs.ServiceName(one.Prefix), one.Health)
 	}
-	rest.print(w, sorted[0].Health == sorted[len(sorted)-1].Health, "registry services")
+	rest.print(w, len(sorted), sorted[0].Health == sorted[len(sorted)-1].Health, "registry services")
 	return err
 }
 
@@ -247,14 +249,14 @@ func (l *leftOut) add(name string, health status.Health) {
 	l.names[health] = append(l.names[health], name)
 }
 
-// print names each that is not well, unless the whole table has the same health.
-func (l *leftOut) print(w io.Writer, isUniform bool, command string) {
+// print names up to so many of each health that is not well. It only counts many if the whole table has the same.
+func (l *leftOut) print(w io.Writer, most int, isUniform bool, command string) {
 	for _, health := range l.unwell {
 		names := l.names[health]
-		if isUniform {
+		if isUniform && len(names) > maxListed {
 			fmt.Fprintf(w, "... and %d more, all %s; run %q\n", len(names), health, command)
 		} else {
-			fmt.Fprintf(w, "... also %s: %s\n", health, text.Printable(strings.Join(names, ", ")))
+			fmt.Fprintf(w, "... also %s: %s\n", health, text.Printable(text.List(names, most)))
 		}
 	}
 	if l.well > 0 {
@@ -262,23 +264,24 @@ func (l *leftOut) print(w io.Writer, isUniform bool, command string) {
 	}
 }
 
+// printProblems prints the worst ones that fit. It never leaves out the first, or just one.
 func (s screen) printProblems(w io.Writer, all bool) {
-	shown := s.incidents
-	if !all {
-		most := maxProblems
-		if len(s.Routes) > 0 {
-			most = maxProblemsWithRoutes
-		}
-		shown = shown[:fitting(len(shown), most)]
+	room := problemLines
+	if len(s.Routes) > 0 {
+		room = problemLinesWithRoutes
 	}
-	if len(shown) > 0 {
+	if len(s.incidents) > 0 {
 		fmt.Fprintln(w)
 	}
-	for i := range shown {
-		printIncident(w, &shown[i], all)
-	}
-	if rest := s.incidents[len(shown):]; len(rest) > 0 {
-		fmt.Fprintf(w, "... not shown: %s; run \"registry status --all\"\n", status.CountIncidents(rest))
+	for i := range s.incidents {
+		var lines strings.Builder
+		printIncident(&lines, &s.incidents[i], all)
+		room -= strings.Count(lines.String(), "\n")
+		if room < 0 && !all && i > 0 && i < len(s.incidents)-1 {
+			fmt.Fprintf(w, "... not shown: %s; run \"registry status --all\"\n", status.CountIncidents(s.incidents[i:]))
+			return
+		}
+		fmt.Fprint(w, lines.String())
 	}
 }
 

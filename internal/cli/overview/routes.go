@@ -57,7 +57,7 @@ func (s screen) printRoutes(w io.Writer, room int) error {
 		rest.add(string(r.Name), r.Health)
 	}
 	isUniform := !slices.ContainsFunc(s.Routes, func(r status.Route) bool { return r.Health != s.Routes[0].Health })
-	rest.print(w, isUniform, "registry status --all")
+	rest.print(w, maxListed, isUniform, "registry status --all")
 	return err
 }
 

@@ -121,9 +121,13 @@ func (s *Status) addBalancer(b snapshot.Balancer) {
 	case b.Silent:
 		state = BalancerSilent
 		retire := ` If it is retired, run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`
+		advice := adviseStart(units[pki.Balancer], b.Name) + retire
+		if s.isJoined(pki.Balancer, b.Name) {
+			advice += ` Then also run "` + revokeCommand(pki.Balancer, b.Name) + `".`
+		}
 		s.add(Problem{
 			Severity: Unknown, Text: "Load balancer " + b.String() + " does not report, so it is unknown which hosts it serves",
-			Action: "Start its lbsync." + retire, advice: adviseStart(units[pki.Balancer], b.Name) + retire,
+			Action: "Start its lbsync." + retire, advice: advice,
 			Kind: OfSilentBalancer, Subject: b.Keys[0],
 		}.at(origin{absentMachine, b.Name}))
 	case b.Stopped:

@@ -1,10 +1,8 @@
 package status
 
 import (
-	"slices"
 	"strconv"
 
-	"rollcall/internal/model/inventory"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
@@ -79,9 +77,7 @@ func (s *Status) treatments(prefixes prefixesByFile) *groups[namedPrefix, *treat
 		if r.Stopped {
 			continue
 		}
-		isJoined := r.Kind != reports.KindFeed && slices.ContainsFunc(s.joined.Machines, func(m inventory.MachineState) bool {
-			return m.Role == pki.Balancer && m.Name == r.Name && m.State != inventory.Revoked
-		})
+		isJoined := r.Kind != reports.KindFeed && s.isJoined(pki.Balancer, r.Name)
 		prefixOf := prefixes[balancerFile{r.Name, r.Config}]
 		for _, g := range r.Groups {
 			count++

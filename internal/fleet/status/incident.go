@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ type Incident struct {
 // A Related is a further problem of an incident.
 type Related struct {
 	Problem
-	// Role says what it is to the leading problem: its "cause", its "effect", or "also" for one of the same sort.
+	// Role says what it is to the leading problem: its "cause", its "effect", or else "also".
 	Role string
 }
 
@@ -116,7 +115,7 @@ func newIncident(problems []Problem) Incident {
 	for i, p := range problems {
 		switch {
 		case i == lead:
-		case p.isEffect == incident.isEffect:
+		case p.isEffect == incident.isEffect || !p.sharesOrigin(incident.Problem):
 			alike = append(alike, Related{p, "also"})
 		case p.isEffect:
 			incident.Related = append(incident.Related, Related{p, "effect"})
@@ -128,13 +127,29 @@ func newIncident(problems []Problem) Incident {
 	return incident
 }
 
-// Remedy says what to do. A rollback comes first, because it helps visitors before the cause is repaired.
+func (p Problem) sharesOrigin(other Problem) bool {
+	return slices.ContainsFunc(p.origins, func(o origin) bool { return slices.Contains(other.origins, o) })
+}
+
+// Remedy says what to do. Rollbacks come first, because they help visitors before the cause is repaired.
 func (i *Incident) Remedy() string {
-	rollback := i.rollback
+	rollbacks := i.rollback
 	for _, other := range i.Related {
-		rollback = cmp.Or(rollback, other.rollback)
+		if !strings.Contains(rollbacks, other.rollback) {
+			rollbacks += other.rollback
+		}
 	}
-	return rollback + strings.TrimPrefix(i.Advice(), i.rollback)
+	return rollbacks + i.machineAdvice() + strings.TrimPrefix(i.Advice(), i.rollback)
+}
+
+// machineAdvice returns how to start the node or load balancer whose absence lies behind an outage, and a space; empty for none.
+func (i *Incident) machineAdvice() string {
+	for _, other := range i.Related {
+		if i.isEffect && other.advice != "" && other.origins[0].kind == absentMachine {
+			return other.advice + " "
+		}
+	}
+	return ""
 }
 
 // CountIncidents returns a text such as "2 problems, 1 notice"; empty for none.

@@ -12,6 +12,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/route"
 	"rollcall/internal/model/traffic"
 )
 
@@ -89,6 +90,19 @@ func TestIncidents(t *testing.T) {
 			"Node h0 is missing", "also: /blue/h0: no heartbeat", "also: /green/h0: no heartbeat",
 			`-> Run "systemctl start rollcall-registry" on h0`, "Node n2 is missing", "-> ",
 		}},
+		"it had the last host of a service": {func(f *farm) {
+			f.green = service(t, "green", traffic.Answering, 1)
+			killMachine(&f.blue, "h0")
+			killMachine(&f.green, "h0")
+			f.cluster.Nodes = []status.Node{{Name: "h0", MissingSince: time.Now()}}
+		}, []string{"Requests to /green fail", "cause: /green/h0: no heartbeat", "also: Node h0", "also: /blue/h0", `-> Run "systemctl`}},
+		"one load balancer cannot reach the hosts": {func(f *farm) {
+			blocked := f.green.Balancers[0].Report
+			blocked.Name = "lb2"
+			blocked.Checked = true
+			blocked.Failing = []netip.AddrPort{blocked.Hosts[0].Addr, blocked.Hosts[1].Addr}
+			f.green.Balancers = append(f.green.Balancers, hoststate.NewBalancer(blocked))
+		}, []string{"Requests to /green fail on lb2", "cause: /green/h0, /green/h1", `-> Run "registry hosts /green"`}},
 		"HAProxy stops": {func(f *farm) {
 			for _, s := range []hoststate.Service{f.blue, f.green} {
 				s.Balancers[0].Stopped = true
@@ -102,7 +116,11 @@ func TestIncidents(t *testing.T) {
 			takeOut(&f.green, "h1")
 			f.green.Balancers[0].InSync = false
 			f.green.Balancers[0].Rejection = "line 3"
-		}, []string{"Load balancer lb1 h.cfg: line 3", "effect: /green/h1: no load balancer reports", `-> Run "registry lbsync status"`}},
+			f.routes = view("a.test new", with(balancer("lb1"), "blue", route.UnknownService, "new"))
+		}, []string{"Load balancer lb1 h.cfg: line 3", "effect: /green/h1: no load", "effect: Route a.test", `-> Run "registry lbsync status"`}},
+		"two routes have typos": {func(f *farm) {
+			f.routes = view("a.test bleu;b.test gren", balancer("lb1"))
+		}, []string{"Requests to a.test fail", "-> ", "Requests to b.test fail", "-> "}},
 	} {
 		f := farm{blue: service(t, "blue", traffic.Answering, 2), green: service(t, "green", traffic.Answering, 2), routes: view("")}
 		tt.breakIt(&f)

@@ -43,6 +43,13 @@ func (s *Status) expectedNodes() (names []string) {
 	return slices.Compact(names)
 }
 
+// isJoined reports whether a machine has joined, and is not revoked.
+func (s *Status) isJoined(role pki.Role, name string) bool {
+	return slices.ContainsFunc(s.joined.Machines, func(m inventory.MachineState) bool {
+		return m.Role == role && m.Name == name && m.State != inventory.Revoked
+	})
+}
+
 // isRevoked reports whether a machine is revoked, and no other has taken its name.
 func (s *Status) isRevoked(role pki.Role, name string) (isRevoked bool) {
 	for i := range s.joined.Machines {

@@ -120,9 +120,13 @@ func (f *findings) problems() (all []Problem) {
 		if len(names) == 1 {
 			p.Subject = string(names[0])
 		}
-		if c.Reason == route.NoHealthyHost || c.Reason == route.AwaitsHost {
+		switch c.Reason {
+		case route.NoHealthyHost:
 			first, second, _ := strings.Cut(c.Detail, eitherSide)
 			p = p.dueTo(origin{lostHosts, first}, origin{lostHosts, second})
+		case route.AwaitsHost, route.UnknownService:
+			p = p.dueTo(origin{faultyBalancer, c.balancers})
+		default:
 		}
 		all = append(all, p)
 	}

@@ -127,13 +127,16 @@ func (l *routeList) reportOf(b *hoststate.Balancer) *route.Report {
 func (s *Status) addRoutes() {
 	l := s.routes
 	s.Routes = slices.Clone(l.routes)
-	isStopped := len(l.reports) > 0 && len(l.silent) == 0 && !slices.ContainsFunc(l.reports, func(r route.Report) bool { return !r.Stopped })
+	isStopped := len(l.reports) > 0 && !slices.ContainsFunc(l.reports, func(r route.Report) bool { return !r.Stopped })
 	isChanged := false
 	for i := range s.Routes {
 		r := &s.Routes[i]
 		health, note := s.countedHealth(r)
-		if isStopped {
+		switch {
+		case isStopped && len(l.silent) == 0:
 			health, note = Outage, noBalancerRuns
+		case isStopped:
+			health, note = Unknown, "no load balancer is known to run"
 		}
 		if health.Rank() > r.Health.Rank() {
 			r.Health, r.Note, isChanged = health, note, true
@@ -151,22 +154,27 @@ func (s *Status) addRoutes() {
 				p = p.withRollback(s.rollback(&l.routes[i]))
 			}
 		}
-		s.add(s.withPrefixes(p))
+		s.add(s.withKnownOrigins(p))
 	}
 	if len(l.routes) > 0 {
 		s.addUnrouted()
 	}
 }
 
-// withPrefixes returns the problem of a route with the prefixes of the services that it names as its origins.
-func (s *Status) withPrefixes(p Problem) Problem {
+// withKnownOrigins returns the problem of a route with those of its origins that exist: services by their prefixes, and load balancers
+// that have a fault.
+func (s *Status) withKnownOrigins(p Problem) Problem {
 	if !p.isEffect {
 		return p
 	}
 	var origins []origin
 	for _, o := range p.origins {
-		if named := s.sides[o.name]; named != nil {
-			origins = append(origins, origin{o.kind, named.services[0].Prefix})
+		isCause := func(other Problem) bool { return !other.isEffect && slices.Contains(other.origins, o) }
+		switch named := s.sides[o.name]; {
+		case o.kind == lostHosts && named != nil:
+			origins = append(origins, origin{lostHosts, named.services[0].Prefix})
+		case o.kind == faultyBalancer && slices.ContainsFunc(s.Problems, isCause):
+			origins = append(origins, o)
 		}
 	}
 	return p.dueTo(origins...)

@@ -61,6 +61,8 @@ func TestVerdicts(t *testing.T) {
 	starting := lacking
 	starting.Starting = true
 	silent.Silent = []reports.Member{{Name: "lb1", Config: "h.cfg"}, {Name: "missed", ID: "1"}}
+	stoppedOrSilent := view("a.test web", stopped)
+	stoppedOrSilent.Silent = silent.Silent
 	for _, tt := range []struct {
 		view *snapshot.Routes
 		want []string // the beginnings of the routes, then of the problems
@@ -68,6 +70,7 @@ func TestVerdicts(t *testing.T) {
 		{view(""), nil},
 		{view("a.test web", good, stopped), []string{"a.test ok"}},
 		{view("a.test web", stopped), []string{"a.test outage"}},
+		{stoppedOrSilent, []string{"a.test unknown", "UNKNOWN Load balancer lb1 h.cfg does not report its routes"}},
 		{view("a.test web"), []string{"a.test no_balancer", "No load balancer takes routes"}},
 		{silent, []string{"a.test no_balancer", "UNKNOWN Load balancer lb1 h.cfg does not report its routes"}},
 		{view("a.test web", balancer("lb1", "web")), []string{"a.test outage", "OUTAGE Requests to a.test fail: no healthy host in service web"}},

@@ -100,7 +100,7 @@ func (j serviceJudge) problems() (all []Problem) {
 	for b := range j.Reporting {
 		if b.Stopped {
 			what := "Load balancer " + b.Balancer() + ": " + b.Program() + " is not running"
-			all = append(all, j.ofStopped(b, Degraded, what).at(origin{faultyBalancer, b.Balancer()}))
+			all = append(all, j.ofStopped(Degraded, what, b).at(origin{faultyBalancer, b.Balancer()}))
 		}
 	}
 	isUnused := j.isUnused()
@@ -112,12 +112,21 @@ func (j serviceJudge) problems() (all []Problem) {
 	return slices.Concat(all, j.hostProblems(isUnused), j.status.routes.differences(j.Service, j.now))
 }
 
-// ofStopped returns a problem that ends when a load balancer is started.
-func (j serviceJudge) ofStopped(b *hoststate.Balancer, severity Health, what string) Problem {
+// ofStopped returns a problem that ends when some load balancers are started.
+func (j serviceJudge) ofStopped(severity Health, what string, stopped ...*hoststate.Balancer) Problem {
 	p := Problem{Severity: severity, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}
-	if b.Kind == "haproxy" || b.Kind == "nginx" {
-		p.advice = fmt.Sprintf(`Run "systemctl start %[1]s" on %[2]s. "journalctl -u %[1]s" there says why it has stopped.`, b.Kind, b.Name)
+	var machines groups[string, string] // by their programs
+	for _, b := range stopped {
+		if b.Kind == "haproxy" || b.Kind == "nginx" {
+			machines.add(b.Kind, b.Name)
+		}
 	}
+	var steps []string
+	for program, names := range machines.all {
+		const step = `Run "systemctl start %[1]s" on %[2]s. "journalctl -u %[1]s" there says why it has stopped.`
+		steps = append(steps, fmt.Sprintf(step, program, Some(names)))
+	}
+	p.advice = strings.Join(steps, " ")
 	return p
 }
 
@@ -133,7 +142,7 @@ func (j serviceJudge) balancerOrigins() (all []origin) {
 func (j serviceJudge) outages() (all []Problem) {
 	if j.IsStopped() && !j.status.isHeldElsewhere(j.Service) && !j.isMisnamed() {
 		what := "Requests to " + j.Prefix + " fail: " + noBalancerRuns
-		return []Problem{j.ofStopped(&j.Balancers[0], Outage, what).dueTo(j.balancerOrigins()...)}
+		return []Problem{j.ofStopped(Outage, what, slices.Collect(j.Reporting)...).dueTo(j.balancerOrigins()...)}
 	}
 	var failing groups[string, string] // the load balancers, by the reason
 	var harmless string
@@ -210,8 +219,15 @@ func (j serviceJudge) ofFailure(severity Health, what string) Problem {
 	if j.Healthy(j.now) > 0 {
 		return p.dueTo(origin{servingHosts, j.Prefix})
 	}
-	p.advice = j.repairAdvice()
+	if j.Count(hasWorkingHost) == 0 { // Otherwise the fault may lie between the hosts and one load balancer.
+		p.advice = j.repairAdvice()
+	}
 	return p.dueTo(origin{lostHosts, j.Prefix})
+}
+
+func hasWorkingHost(b *hoststate.Balancer) bool {
+	_, working := b.Serving()
+	return b.Runs() && working > 0
 }
 
 // repairAdvice names the hosts that would end an outage: those that fail their checks, or else a drained one. It is empty for none.

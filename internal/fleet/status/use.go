@@ -51,8 +51,12 @@ func (j serviceJudge) useAt(b *hoststate.Balancer) use {
 // hasRuleAt reports whether a load balancer's own configuration leads to the service. One that takes no routes has nothing else.
 func (j serviceJudge) hasRuleAt(b *hoststate.Balancer) bool {
 	r := j.status.routes.reportOf(b)
-	if r == nil || !r.Has(b.Service) {
+	if r == nil {
 		return b.Reports()
+	}
+	if !r.Has(b.Service) { // It is TCP, or not loaded yet.
+		_, isRouted := j.status.routes.leads[b.Service]
+		return !isRouted
 	}
 	_, isDirect := slices.BinarySearch(r.Direct, b.Service)
 	return isDirect

@@ -87,8 +87,8 @@ func TestFaults(t *testing.T) {
 	b.sees("/web/a b: entry rejected: a key may contain only letters", "/web/portless: entry rejected: write the port",
 		"lb2 does not report", "lb2 silent since",
 		"/web/fe1: the load balancer's health check fails", "Connection refused")
-	visit("Requests succeed.")
-	b.says("unknown", "Requests succeed. 4 problems.")
+	visit("Requests succeed at 1 of 2")
+	b.says("unknown", "Requests succeed at 1 of 2 load balancers. 4 problems.")
 
 	nodetest.Set(t, c, drain.Key("/web/fe1"), "")
 	nodetest.Set(t, c, drain.Key("/web/fe2"), "")
@@ -97,8 +97,8 @@ func TestFaults(t *testing.T) {
 	b.sees("registry undrain /web/fe1 --all")
 	nodetest.Remove(t, c, drain.Key("/web/fe2"))
 	b.sees("no Requests to /web fail")
-	visit("Requests succeed.")
-	b.says("unknown", "Requests succeed.")
+	visit("Requests succeed at 1 of 2")
+	b.says("unknown", "Requests succeed at 1 of 2")
 	status.Store(http.StatusInternalServerError) // The host still passes its check.
 	visit("Requests to /web fail: most requests end in a 5xx")
 	servers[1].Close()

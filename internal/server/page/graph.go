@@ -29,6 +29,8 @@ type graph struct {
 	// Peak is the highest rate of requests, and PeakErrors that of errors; empty for none.
 	Peak, PeakErrors string
 	Minutes          int
+	// IsCounted is true if the service's present requests are known, even without a graph.
+	IsCounted bool
 	// Marks have the latest last, and Listed has it first.
 	Marks, Listed []mark
 }
@@ -58,7 +60,7 @@ func (l *look) graphOf(s *service) graph {
 		points[i].x = max(place(f.at.Truncate(historyStep)), 0)
 		peak = rate{max(peak.requests, points[i].requests), max(peak.failed, points[i].failed)}
 	}
-	g := graph{Minutes: int(span.Minutes()), Peak: hoststate.FormatRate(float64(peak.requests))}
+	g := graph{Minutes: int(span.Minutes()), Peak: hoststate.FormatRate(float64(peak.requests)), IsCounted: s.Requests != ""}
 	g.Requests = area(points, peak.requests, func(r rate) float32 { return r.requests })
 	if peak.failed > 0 {
 		g.Errors = area(points, peak.requests, func(r rate) float32 { return r.failed })
@@ -88,6 +90,9 @@ func namesOf(s *service) []string {
 
 // countedNames returns the names under which a service is counted. It is nil if another service has one of them at another load balancer.
 func (l *look) countedNames(s *service) []string {
+	if len(s.Names) == 0 && l.snap.HasSecrets { // The name of its directory may be that of a secret service.
+		return nil
+	}
 	names := namesOf(s)
 	for _, other := range l.services {
 		if other != s && slices.ContainsFunc(other.Names, func(name string) bool { return slices.Contains(names, name) }) {

@@ -77,6 +77,7 @@ func TestMarks(t *testing.T) {
 		"a route is repeated":     {key: shop.Key(), value: "web-next=10 web=90"},
 		"a wait asks for a route": {key: shop.QuestionKey("1"), value: "web"},
 		"a wait asks for hosts":   {key: firstOf(drain.Question("/services/web", "1"))},
+		"the drains are a file":   {key: dirs.Drains, value: "x"},
 		"the route is secret":     {key: shop.Key(), value: "web", secret: dirs.Routes},
 		"the host is secret":      {key: drain.Key("/services/web/web1"), secret: "/services/web/web1"},
 	} {

@@ -114,14 +114,15 @@ func (l *look) eventsOf(s *service, names []string) (found []event) {
 	}
 	for _, e := range l.events {
 		host, isOwnHost := s.Of.Name(e.subject)
+		machine := strings.TrimPrefix(e.subject, "/")
 		switch {
 		case e.isRoute && slices.ContainsFunc(names, e.routesTo):
 		case e.isRoute:
 			continue
 		case isOwnHost:
 			e.subject = host
-		case machines[e.subject[1:]]:
-			e.subject = e.subject[1:]
+		case machines[machine]:
+			e.subject = machine
 		default:
 			continue
 		}

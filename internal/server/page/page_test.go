@@ -203,7 +203,7 @@ func TestSummary(t *testing.T) {
 		"a load balancer is missing": {
 			reports: map[string]string{"lb1": checked("lb1")}, missing: []reports.Absence{absent("lb1"), absent("lb2")}, tone: "unknown",
 			title: "Unknown: Load balancer lb2 does not report, so it is unknown which hosts it serves",
-			want:  []string{"Unknown Requests succeed. 1 problem.", "systemctl start rollcall-lbsync on lb2", "Forget", "lb2 silent since "},
+			want:  []string{"Requests succeed at 1 of 2 load balancers.", "systemctl start rollcall-lbsync on lb2", "Forget", "lb2 silent since "},
 		},
 		"the only load balancer is missing": {
 			missing: []reports.Absence{absent("lb1")}, tone: "unknown",

@@ -57,8 +57,8 @@ func (p *Page) permissions(r *http.Request, l *look) permissions {
 		offer(may.add, s.Prefix, anyHostKey(s.Prefix))
 	}
 	for _, problem := range l.problems.Shown {
-		if problem.Absence != "" {
-			offer(may.forget, problem.Absence, p.forgetKey(problem.Absence))
+		for _, a := range problem.Absences {
+			offer(may.forget, a.Key, p.forgetKey(a.Key))
 		}
 	}
 	may.id = idOf(strings.Join(keys, "\x00"))

@@ -168,7 +168,9 @@ func (p *picture) draw(r *row) block {
 	h.Hidden = len(r.hosts) - len(shown)
 	h.IsDense = len(shown) > maxLarge
 	h.IsSearch = p.query != ""
-	h.Settings = p.settingsOf(r.service.Service)
+	if h.IsSearch {
+		h.Settings = p.settingsOf(r.service.Service)
+	}
 	h.MayAdd = p.may.add[h.Prefix]
 	b.parts = []element{newElement("heading", id+"-heading", h), newElement("graph", id+"-graph", p.graphOf(r.service))}
 	for _, t := range p.tilesOf(r.service, shown) {

@@ -1,13 +1,14 @@
 package page
 
 import (
-	"cmp"
+	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 
 	"rollcall/internal/fleet/status"
+	"rollcall/internal/model/dirs"
 )
 
 const (
@@ -33,9 +34,11 @@ type problem struct {
 	Related, Details []statement
 	// MoreDetails is how many related problems are left out.
 	MoreDetails int
-	// Absence is the key that says that a load balancer is missing, or the prefix of missing hosts; empty for other problems.
-	Absence string
+	Absences    []absence
 }
+
+// An absence is what a Forget button is about. Its key says that a load balancer is missing, or is the prefix of missing hosts.
+type absence struct{ Key, What string }
 
 // A statement is one problem of the status, with the address of the place where one sees more.
 type statement struct {
@@ -47,15 +50,20 @@ type statement struct {
 
 func newProblems(incidents []status.Incident, names *strings.Replacer) problems {
 	all := problems{More: max(len(incidents)-maxProblems, 0)}
+	alike := map[string]int{}
 	for i := range len(incidents) - all.More {
-		all.Shown = append(all.Shown, newProblem(&incidents[i], names))
+		p := newProblem(&incidents[i], names)
+		words := digits.ReplaceAllString(p.Headline, "") // Its details stay open while its figures change.
+		alike[words]++
+		p.ID = idOf(fmt.Sprint("problem ", alike[words], words))
+		all.Shown = append(all.Shown, p)
 	}
 	return all
 }
 
 func newProblem(of *status.Incident, names *strings.Replacer) problem {
-	p := problem{statement: newStatement(of.Problem, names), Remedy: phrasesOf(of.Remedy()), Absence: absenceOf(of.Problem)}
-	p.ID = idOf("problem " + digits.ReplaceAllString(p.Headline, "")) // Its details stay open while its figures change.
+	p := problem{statement: newStatement(of.Problem, names), Remedy: phrasesOf(of.Remedy())}
+	p.addAbsence(of.Problem)
 	p.MoreDetails = max(len(of.Related)-maxRelated, 0)
 	p.Details = []statement{p.statement}
 	for _, other := range of.Related[:len(of.Related)-p.MoreDetails] {
@@ -65,7 +73,7 @@ func newProblem(of *status.Incident, names *strings.Replacer) problem {
 			s.Advice = phrasesOf(other.Advice())
 		}
 		p.Details = append(p.Details, s)
-		p.Absence = cmp.Or(p.Absence, absenceOf(other.Problem))
+		p.addAbsence(other.Problem)
 	}
 	p.Related = p.Details[1:min(len(p.Details), 1+maxOpenRelated)]
 	if len(p.Details) == 1 && p.Headline == p.Text {
@@ -96,14 +104,18 @@ func newStatement(of status.Problem, names *strings.Replacer) statement {
 	return s
 }
 
-func absenceOf(p status.Problem) string {
-	switch p.Kind {
+// addAbsence offers to forget what a problem misses, if anything.
+func (p *problem) addAbsence(of status.Problem) {
+	var a absence
+	switch of.Kind {
 	case status.OfSilentBalancer:
-		return p.Subject
+		a = absence{of.Subject, "the silent load balancer, if it is retired"}
 	case status.OfMissingHost, status.OfLostHosts:
-		return p.Service
+		a = absence{of.Service, "all missing hosts of " + dirs.ServiceName(of.Service) + ", if they are retired"}
 	default:
-		return ""
+	}
+	if a.Key != "" && !slices.Contains(p.Absences, a) {
+		p.Absences = append(p.Absences, a)
 	}
 }
 
@@ -111,7 +123,7 @@ func absenceOf(p status.Problem) string {
 type phrase struct {
 	Text      string
 	IsCommand bool
-	// IsComplete is true for a command that can be copied, and false for the name of one.
+	// IsComplete is true for a command that can be copied, and false for the name or the pattern of one.
 	IsComplete bool
 }
 
@@ -121,15 +133,19 @@ var quotedCommand = regexp.MustCompile(`"((?:registry|journalctl|systemctl|kubec
 // commandNames are the commands that remedies name without the arguments that they need.
 var commandNames = []string{
 	"registry register", "registry join", "registry rm", "registry route set", "registry route rm", "registry token create",
-	"registry https set",
+	"registry https set", "registry service set",
 }
+
+// placeholder matches a word such as NAME, which the reader must replace.
+var placeholder = regexp.MustCompile(` [A-Z]{3,}( |$)`)
 
 func phrasesOf(remedy string) (all []phrase) {
 	end := 0
 	for _, at := range quotedCommand.FindAllStringSubmatchIndex(remedy, -1) {
 		command := remedy[at[2]:at[3]]
+		isComplete := !slices.Contains(commandNames, command) && !placeholder.MatchString(command)
 		all = append(all, phrase{Text: remedy[end:at[0]]})
-		all = append(all, phrase{Text: command, IsCommand: true, IsComplete: !slices.Contains(commandNames, command)})
+		all = append(all, phrase{Text: command, IsCommand: true, IsComplete: isComplete})
 		end = at[1]
 	}
 	return append(all, phrase{Text: remedy[end:]})
@@ -139,9 +155,7 @@ func phrasesOf(remedy string) (all []phrase) {
 func problemsBlock(all problems, may permissions) block {
 	shown := slices.Clone(all.Shown)
 	for i := range shown {
-		if !may.forget[shown[i].Absence] {
-			shown[i].Absence = ""
-		}
+		shown[i].Absences = slices.DeleteFunc(slices.Clone(shown[i].Absences), func(a absence) bool { return !may.forget[a.Key] })
 	}
 	open := min(len(shown), maxOpenProblems)
 	list := struct {

@@ -105,10 +105,10 @@ func TestDetailsAppear(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p, store := quickStart(t)
-			before := textOf(get(t, p, "/ui").Body.String())
+			before := textOf(get(t, p, "/ui?q=web").Body.String())
 			set(t, store, tt.key, tt.value, 30*time.Second)
 			time.Sleep(25 * time.Second)
-			after := textOf(get(t, p, "/ui").Body.String())
+			after := textOf(get(t, p, "/ui?q=web").Body.String())
 			if strings.Contains(before, tt.want) || !strings.Contains(after, tt.want) {
 				t.Errorf("want %q only after %s; before:\n%s\nafter:\n%s", tt.want, tt.key, before, after)
 			}
@@ -119,7 +119,7 @@ func TestDetailsAppear(t *testing.T) {
 func TestSecretSettingsAreNotListed(t *testing.T) {
 	t.Parallel()
 	p, _ := quickStart(t, dirs.Settings)
-	if got := textOf(get(t, p, "/ui").Body.String()); strings.Contains(got, "sticky") {
+	if got := textOf(get(t, p, "/ui?q=web").Body.String()); strings.Contains(got, "sticky") {
 		t.Error(got)
 	}
 }

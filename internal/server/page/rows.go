@@ -55,6 +55,9 @@ func (r *row) urgency() int {
 	if r.service != nil {
 		worst = r.service.Worst
 	}
+	if r.service != nil && r.service.Health == status.Outage { // That may be a problem of its load balancers.
+		worst = status.Outage
+	}
 	if len(r.wires) > 0 && r.wires[0].health.Rank() > worst.Rank() {
 		worst = r.wires[0].health
 	}

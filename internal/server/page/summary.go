@@ -17,13 +17,14 @@ type summary struct {
 	worst    string   // the headline of the worst one
 	failing  []string // the routes with an outage, or else the services
 
-	balancers     int  // that report
-	known, served int  // hosts
-	isDivided     bool // whether some load balancer lacks a service of another
-	evidence      evidence
-	servesNothing bool
-	hasExpired    bool // whether some certificate has: no counter sees the visitors who refuse it
-	isBlind       bool // whether nothing is known of some service, since its load balancers do not tell or the node is not ready
+	balancers       int  // that report
+	running, absent int  // load balancers; the absent ones are stopped or silent
+	known, served   int  // hosts
+	isDivided       bool // whether some load balancer lacks a service of another
+	evidence        evidence
+	servesNothing   bool
+	hasExpired      bool // whether some certificate has: no counter sees the visitors who refuse it
+	isBlind         bool // whether nothing is known of some service, since its load balancers do not tell or the node is not ready
 
 	traffic hoststate.Traffic
 	hosts   status.HostCount // of the services that are in use
@@ -41,6 +42,12 @@ func newSummary(l *look, incidents []status.Incident, isBlind bool) summary {
 	for _, b := range verdict.Balancers {
 		if !b.Silent {
 			s.balancers++
+		}
+		switch b.State {
+		case status.BalancerReporting:
+			s.running++
+		case status.BalancerStopped, status.BalancerSilent:
+			s.absent++
 		}
 	}
 	for _, one := range l.services {
@@ -124,7 +131,11 @@ func (s *summary) verdict() verdict {
 
 // sentence says that visitors get answers only if load balancers have counted some.
 func (s *summary) sentence() string {
-	first := s.evidence.sentence() + " "
+	where := ""
+	if s.absent > 0 {
+		where = fmt.Sprintf(" at %d of %d load balancers", s.running, s.running+s.absent)
+	}
+	first := s.evidence.sentence(where) + " "
 	switch {
 	case s.health == status.Outage && s.failing != nil:
 		first = "Requests to " + status.Some(s.failing) + " fail. "
@@ -170,7 +181,7 @@ func newFigures(counted hoststate.Traffic) figures {
 
 func (s *summary) block() block {
 	all := newFigures(s.traffic)
-	all.IsPart = s.evidence.counted && s.evidence.uncounted
+	all.IsPart = s.evidence.counted && (s.evidence.uncounted || s.isBlind || s.absent > 0)
 	if s.evidence.services > 0 || s.hosts.All > 0 {
 		all.Hosts = s.hosts.String()
 	}

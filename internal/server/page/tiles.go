@@ -90,7 +90,9 @@ type tile struct {
 	IsFollowed bool
 	// IsFree is true if it is drained, and no load balancer uses it any more.
 	IsDrained, IsFree bool
-	IsOutlier         bool
+	// IsSinceOfState is true if Since says when the state began, and not only when the entry got its value.
+	IsSinceOfState bool
+	IsOutlier      bool
 	// Load is its rate of requests, in per cent of the busiest host's.
 	Load int
 
@@ -111,6 +113,7 @@ func (l *look) tileOf(s *status.Service, h *hoststate.Summary) tile {
 		Balancers: l.names.Replace(h.ServedBy), IsFollowed: status.IsFollowed(s.Of, h, l.at),
 		IsDrained: h.IsDrained, IsOutlier: h.IsOutlier,
 	}
+	t.IsSinceOfState = h.IsSilent || t.State == hoststate.WordDown || t.State == hoststate.WordRejected
 	t.IsFree = h.IsDrained && l.snap.IsSafeToStop(t.Path)
 	if s.IsServed(h) { // The figures of any other are those of requests that it no longer gets.
 		counted := s.Of.TrafficOf(h)

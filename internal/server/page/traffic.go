@@ -36,17 +36,17 @@ func (e *evidence) add(s *snapshot.Service) {
 	e.connecting, e.degraded = e.connecting || s.CountVerdicts(traffic.Connecting) > 0, e.degraded || s.CountVerdicts(traffic.Degraded) > 0
 }
 
-// sentence says as much as is known, when no outage is.
-func (e *evidence) sentence() string {
+// sentence says as much as is known, when no outage is. Where says at which load balancers; it is empty for all.
+func (e *evidence) sentence(where string) string {
 	switch n := len(e.answering); {
 	case e.degraded:
 		return "Some requests have failed."
 	case n > 0 && n == e.services:
-		return "Requests succeed."
+		return "Requests succeed" + where + "."
 	case n > maxNamed:
-		return fmt.Sprintf("Requests to %d services succeed, and no other is known to fail.", n)
+		return fmt.Sprintf("Requests to %d services succeed%s, and no other is known to fail.", n, where)
 	case n > 0:
-		return "Requests to " + status.Some(e.answering) + " succeed."
+		return "Requests to " + status.Some(e.answering) + " succeed" + where + "."
 	case !e.counted:
 		return "Requests are not counted."
 	case e.uncounted:

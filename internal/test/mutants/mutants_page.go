@@ -6,7 +6,7 @@ var pageMutants = []mutant{
 	{"incidents: a dead machine is many problems", "internal/fleet/status/incident.go", " || o.kind == absentMachine", ""},
 	{
 		"incidents: an effect's rollback is lost", "internal/fleet/status/incident.go",
-		"cmp.Or(rollback, other.rollback)", "cmp.Or(rollback, other.rollback[:0])",
+		"rollbacks += other.rollback", "continue",
 	},
 	{
 		"incidents: a stopped host explains errors", "internal/fleet/status/service.go",
