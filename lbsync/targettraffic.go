@@ -78,10 +78,13 @@ func (t *trafficHistory) progress(service string) map[netip.AddrPort]traffic.Pro
 
 // count reads a balancer's counters, and passes what they say to the guards and to the registry, until ctx ends. The reporter may be nil.
 func (t *targetTraffic) count(ctx context.Context, to *publish.Reporter) {
+	var previous time.Duration
 	for t.counter != nil && ctx.Err() == nil {
 		began := time.Now()
 		reading, err := t.counter.ReadTraffic(ctx)
-		pause := trafficPause(reading, time.Since(began))
+		took := time.Since(began)
+		pause := trafficPause(reading, min(took, previous)) // One slow reading must not delay the discovery of a hang.
+		previous = took
 		services := t.published.latestServices()
 		if err == nil {
 			addTimeouts(reading, services)
