@@ -98,7 +98,8 @@ func TestStatusOfManyRoutes(t *testing.T) {
 	member.Name = "lb2"
 	nodetest.Set(t, f.Client, member.Key(dirs.Reports), member.Text())
 	nodetest.Set(t, f.Client, "/_routes/z.test", "typo")
-	screen := f.want("status", exitOutage, "32 problems", "NOTE\nz.test  outage", "\n/frontends", "also degraded: r00.test", "r19.test and 10 more\n\nSERVICE")
+	screen := f.want("status", exitOutage, "32 problems", "NOTE\nz.test  outage", "\n/frontends",
+		"also degraded: r00.test", "r19.test and 10 more\n\nSERVICE")
 	if n := strings.Count(screen, "\n"); n > 23 {
 		t.Errorf("%d lines:\n%s", n, screen)
 	}

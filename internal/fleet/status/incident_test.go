@@ -42,7 +42,8 @@ func stopApplication(s *hoststate.Service, names ...string) {
 	}
 }
 
-func killMachine(s *hoststate.Service, name string) {
+func killFirstHost(s *hoststate.Service) {
+	const name = "h0"
 	s.Missing = map[string]hoststate.Missing{name: {Value: s.Entries[name].Value, Since: time.Now()}}
 	delete(s.Entries, name)
 	takeOut(s, name)
@@ -83,8 +84,8 @@ func TestIncidents(t *testing.T) {
 			f.green.Entries["typo"] = hoststate.Entry{Value: "nonsense"}
 		}, []string{"/blue/h0: down", "-> ", "/green/h0: down", "-> ", "/green/typo: entry rejected", "-> Correct"}},
 		"a machine with three roles dies": {func(f *farm) {
-			killMachine(&f.blue, "h0")
-			killMachine(&f.green, "h0")
+			killFirstHost(&f.blue)
+			killFirstHost(&f.green)
 			f.cluster.Nodes = []status.Node{{Name: "h0", MissingSince: time.Now()}, {Name: "n2", MissingSince: time.Now()}}
 		}, []string{
 			"Node h0 is missing", "also: /blue/h0: no heartbeat", "also: /green/h0: no heartbeat",
@@ -92,8 +93,8 @@ func TestIncidents(t *testing.T) {
 		}},
 		"it had the last host of a service": {func(f *farm) {
 			f.green = service(t, "green", traffic.Answering, 1)
-			killMachine(&f.blue, "h0")
-			killMachine(&f.green, "h0")
+			killFirstHost(&f.blue)
+			killFirstHost(&f.green)
 			f.cluster.Nodes = []status.Node{{Name: "h0", MissingSince: time.Now()}}
 		}, []string{"Requests to /green fail", "cause: /green/h0: no heartbeat", "also: Node h0", "also: /blue/h0", `-> Run "systemctl`}},
 		"one load balancer cannot reach the hosts": {func(f *farm) {

@@ -27,7 +27,10 @@ var fleetMutants = []mutant{
 	{"fleet: the operator's own rule needs no host", "internal/fleet/status/use.go", "(!isCatchAll ||", "(false ||"},
 	{"fleet: a hidden route needs no host", "internal/fleet/status/use.go", " || l.isPartial", ""},
 	{"fleet: a route is well while its requests fail", "internal/fleet/status/sides.go", "case b.Traffic.FailsNow():", "case false:"},
-	{"fleet: a route is well without a load balancer", "internal/fleet/status/routes.go", "		if isStopped {", "		if isStopped && false {"},
+	{
+		"fleet: a route is well without a load balancer", "internal/fleet/status/routes.go",
+		"case isStopped && len(l.silent) == 0:", "case false:",
+	},
 	{"fleet: a rollback leads to a failing service", "internal/fleet/status/sides.go", " && s.sides[name].health == OK", ""},
 	{"fleet: a rollback leads to a release that has just failed", "internal/fleet/status/sides.go", " && !s.sides[name].hasFailed", ""},
 	{"fleet: a hang outlasts its rollback", "internal/fleet/status/use.go", " && !b.Traffic.LeftOver", ""},
