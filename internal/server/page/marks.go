@@ -15,7 +15,7 @@ import (
 )
 
 // maxEvents is how many of the latest events of each kind are known to the graphs.
-const maxEvents = 500
+const maxEvents = 200
 
 // An event is a drain or a change of a route, from the store's history.
 type event struct {
