@@ -171,7 +171,7 @@ func CountIncidents(all []Incident) string {
 	return strings.Join(parts, ", ")
 }
 
-// DifferingBalancers returns the names of those that do not do what the registry asks, as [Balancer.String] has them.
+// DifferingBalancers returns the load balancers that do not do what the registry asks, by [Balancer.String].
 func (s *Status) DifferingBalancers() map[string]bool {
 	names := map[string]bool{}
 	for _, p := range s.Problems {

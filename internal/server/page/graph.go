@@ -80,7 +80,7 @@ func (l *look) graphOf(s *service) graph {
 	return g
 }
 
-// namesOf returns those of a service in lbsync.yaml. While no load balancer reports, it has the name of its directory.
+// namesOf returns a service's names in lbsync.yaml. While no load balancer reports, it has the name of its directory.
 func namesOf(s *service) []string {
 	if len(s.Names) > 0 {
 		return s.Names

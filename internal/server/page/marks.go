@@ -23,12 +23,12 @@ type event struct {
 	what string
 	// subject is the key of a host, a slash and the id of a machine, or the name of a route.
 	subject string
-	// targets are those of a route, before and after.
+	// targets are the route's previous target and its new one.
 	targets [2]route.Target
 	isRoute bool
 }
 
-// recentEvents returns those that the graphs cover, the oldest first.
+// recentEvents returns the events that the graphs cover, the oldest first.
 func (p *Page) recentEvents(snap *snapshot.Snapshot) []event {
 	since := snap.At.Add(-historySpan)
 	all := slices.Concat(p.eventsIn(dirs.Drains, since, p.drainEvent), p.eventsIn(dirs.Routes, since, routeEvent))

@@ -82,7 +82,7 @@ func (p *picture) about(found int) string {
 	return about
 }
 
-// rows returns those that the search finds, the most urgent first. A service that is found by a route has only the routes that are found.
+// rows returns the rows that the search finds, the most urgent first. A service found by a route shows only the matching routes.
 func (p *picture) rows() (rows []*row) {
 	found := wiresOf(p.lanes(p.query, p.limits().names))
 	all := found

@@ -53,7 +53,7 @@ func idOf(key string) string {
 
 // A block is a section of the page. Its parts change in place, and its items also come and go.
 type block struct {
-	// id is that of the list of items. Blocks with the same id have parts with the same ids.
+	// id is the HTML id of the list of items. Blocks with the same id have parts with the same ids.
 	id, class string
 	// lead stands beside the rest. It may be empty.
 	lead         element

@@ -169,7 +169,7 @@ func (s *summary) sentence() string {
 	}
 }
 
-// figures are those of some services in the last minute. Each is empty if it is unknown.
+// figures are the last minute's requests and errors, and the count of healthy hosts. A field is empty if it is unknown.
 type figures struct {
 	Rate, Errors, Hosts string
 	HasErrors, IsPart   bool

@@ -15,7 +15,7 @@ import (
 // maxGone is how many hosts of a service are shown that are replaced, or of which only a drain is left.
 const maxGone = 20
 
-// A service is a verdict with those on its hosts.
+// A service is the verdict on a service, with the condition of each host.
 type service struct {
 	*status.Service
 	conditions []status.Condition // in the order of the hosts
