@@ -101,7 +101,11 @@ func TestStatusDuringRollout(t *testing.T) {
 	noError(t, <-signaled)
 	finish()
 	noError(t, preStop.Wait())
-	_, err = containers[0].Wait()
+	context.AfterFunc(grace, func() { _ = containers[0].Kill() })
+	state, err := containers[0].Wait()
+	if grace.Err() != nil {
+		t.Fatalf("HAProxy has outlasted the grace period: %v", state)
+	}
 	noError(t, err)
 	noError(t, containers[1].Signal(syscall.SIGTERM))
 	eventually(t, "the status no longer lists the pod", func() error {

@@ -96,8 +96,8 @@ func (d *Driver) byMaster(ctx context.Context) (lbsync.Verify, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.isStopping(ctx) {
-		return nil, errStopping
+	if err := checkNotStopping(ctx, d.master); err != nil {
+		return nil, err
 	}
 	previousPID, err := haproxyapi.ReloadByMaster(ctx, d.conf.MasterSocket, haproxyapi.MasterTimeout+d.reloads.ExtraTime())
 	if err != nil {

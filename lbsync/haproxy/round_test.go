@@ -360,6 +360,31 @@ func TestSoftStopWithoutSuccessor(t *testing.T) {
 	}
 }
 
+// The master outlives its last worker for a moment. A reload in that moment would start HAProxy again.
+func TestReloadsWhileTheLastWorkerExits(t *testing.T) {
+	t.Parallel()
+	for round := range 6 {
+		t.Run(strconv.Itoa(round), func(t *testing.T) {
+			t.Parallel()
+			r := newLiveRig(t, nil, "127.0.0.2:1")
+			client := r.openRound(t)
+			signal(t, r.daemon.PID, syscall.SIGUSR1)
+			lbtest.Eventually(t, waitLimit, "the worker is stopping", func() bool {
+				info, _ := client.Send(t.Context(), haproxyapi.CmdInfo)
+				return strings.Contains(info, haproxyapi.InfoStopping)
+			})
+			time.AfterFunc(20*time.Millisecond, client.Disconnect)
+			err := errStopping
+			for errors.Is(err, errStopping) {
+				_, err = r.driver.Reload(t.Context())
+			}
+			if err == nil {
+				t.Error("HAProxy runs again")
+			}
+		})
+	}
+}
+
 // With "grace", a worker that is stopping still accepts visitors. It gets the changes until it has a successor.
 func TestSoftStopWithGrace(t *testing.T) {
 	t.Parallel()

@@ -32,6 +32,7 @@ func TestAllBackendsAreSeen(t *testing.T) {
 	one, two := lbtest.NewBackend(t, "one", "127.0.0.2"), lbtest.NewBackend(t, "two", "127.0.0.3")
 	static := "\nbackend static\n    server mine " + one.Addr + "\n    server local unix@/tmp/x.sock\n    server off 0.0.0.0 disabled\n"
 	r := newLiveRig(t, func(s string) string { return s + static }, one.Addr, two.Addr)
+	r.driver.old.master = patientSender{r.driver.master}
 	r.mustBring(t, one.Addr, two.Addr)
 	live := r.mustBring(t, two.Addr)
 	if got := at(live, "static", one.Addr); got.State != pool.Up || got.Leaving || live.IncompleteReason != "" {
@@ -67,6 +68,7 @@ func TestSeenWithoutAGeneration(t *testing.T) {
 	r := newLiveRig(t, func(s string) string {
 		return strings.Replace(s, "set-var proc.rollcall_gen str({{.Generation}})", "", 1)
 	}, "127.0.0.2:1")
+	r.driver.old.master = patientSender{r.driver.master}
 	live := r.bring(t, "127.0.0.3:1")
 	if got := at(live, "frontends", "127.0.0.2:1"); !live.FileUnknown || got.State != pool.Up || live.IncompleteReason != "" {
 		t.Errorf("%+v", live)

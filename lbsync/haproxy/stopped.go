@@ -3,10 +3,12 @@ package haproxy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
-	"strings"
+	"time"
 
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync"
 	"rollcall/lbsync/haproxy/launch"
 	"rollcall/lbsync/internal/haproxyapi"
@@ -15,11 +17,25 @@ import (
 
 var errStopping = errors.New("HAProxy is shutting down, and a reload would start it again")
 
-// isStopping reports whether HAProxy is in a soft stop: its newest worker only finishes its requests.
-func (d *Driver) isStopping(ctx context.Context) bool {
-	api := &haproxyapi.Client{Master: d.master}
-	_, info, err := api.Ask(ctx, haproxyapi.CmdInfo)
-	return err == nil && strings.Contains(info, haproxyapi.InfoStopping)
+// checkNotStopping returns errStopping during a soft stop, of which only the newest worker knows. One that does not answer may be exiting,
+// and then the master follows. If the master stays, the worker hangs, and a reload is the cure.
+func checkNotStopping(ctx context.Context, master haproxyapi.Sender) error {
+	api := &haproxyapi.Client{Master: master}
+	deadline := time.Now().Add(haproxyapi.CommandTimeout)
+	for {
+		if _, err := haproxyapi.AwaitMaster(ctx, master); err != nil {
+			return fmt.Errorf("HAProxy master: %w", err)
+		}
+		_, info, _ := api.Ask(ctx, haproxyapi.CmdInfo) // An exiting worker's reply can be empty without an error.
+		switch stopping := haproxyapi.Field(info, "Stopping"); {
+		case stopping == "1":
+			return errStopping
+		case stopping == "0" || time.Now().After(deadline):
+			return nil
+		case !sleep.For(ctx, haproxyapi.PollInterval):
+			return ctx.Err()
+		}
+	}
 }
 
 // HiddenMaster implements [lbsync.HiddenWatcher]. The master answers until its last worker has ended, and leaves its socket behind. A

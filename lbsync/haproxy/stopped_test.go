@@ -1,17 +1,21 @@
 package haproxy
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rollcall/internal/model/reports"
 	"rollcall/lbsync/config"
+	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/internal/procs"
 	"rollcall/lbsync/lbtest"
 )
@@ -134,5 +138,46 @@ func TestSilentHAProxyMayRun(t *testing.T) {
 	}
 	if live := r.bring(t, "127.0.0.2:1"); live.Stopped != procs.AllVisible(false) {
 		t.Errorf("after the command has failed: %+v", live)
+	}
+}
+
+// A scriptedMaster passes on the replies of its worker, one for each connection and then the last one again. It may exit after the first.
+type scriptedMaster struct {
+	replies []string
+	exits   bool
+	asked   int
+}
+
+func (m *scriptedMaster) Send(_ context.Context, command string, _ ...string) (string, error) {
+	switch {
+	case m.exits && m.asked > 0:
+		return "", haproxyapi.ErrNotRunning
+	case command == haproxyapi.CmdProcesses:
+		return "#<PID> <type> <reloads>\n1 master 0\n# workers\n2 worker 0\n\n", nil
+	}
+	m.asked++
+	return m.replies[min(m.asked, len(m.replies))-1], nil
+}
+
+func TestCheckNotStopping(t *testing.T) {
+	t.Parallel()
+	const info = "Name: HAProxy\nPid: 2\nStopping: "
+	serving, stopping := strings.Repeat(info+"0\n", 2), strings.Repeat(info+"1\n", 2) // A round asks once more.
+	for name, tt := range map[string]struct {
+		master scriptedMaster
+		want   error
+	}{
+		"serving":                {scriptedMaster{replies: []string{serving}}, nil},
+		"stopping":               {scriptedMaster{replies: []string{stopping}}, errStopping},
+		"stopping, and cut once": {scriptedMaster{replies: []string{"", stopping}}, errStopping},
+		"exiting":                {scriptedMaster{replies: []string{""}, exits: true}, haproxyapi.ErrNotRunning},
+		"exiting within a reply": {scriptedMaster{replies: []string{info + "1\n"}, exits: true}, haproxyapi.ErrNotRunning},
+		"hanging":                {scriptedMaster{replies: []string{""}}, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if err := checkNotStopping(t.Context(), &tt.master); !errors.Is(err, tt.want) {
+				t.Errorf("%s: got %v, want %v", name, err, tt.want)
+			}
+		})
 	}
 }
