@@ -19,8 +19,8 @@ type Identity interface {
 	SaveLabel(label string) error
 }
 
-// enrol gives each balancer that has reports a member. It returns those to write: new ones, and what the registry has lost or somebody has
-// changed.
+// enrol gives each balancer that has reports a member. It returns those to write: new and renamed ones, and what the registry has lost or
+// somebody has changed.
 func (r *Reporter) enrol(ctx context.Context, list []reports.Report, what scope) (changed []*reports.Member, err error) {
 	prefixes := map[string][]string{} // by file
 	for _, report := range list {
@@ -44,7 +44,7 @@ func (r *Reporter) enrol(ctx context.Context, list []reports.Report, what scope)
 		m := r.enrolOne(config, enrolled)
 		r.describe(m, served, list)
 		r.stored[config] = enrolled[m.Label()].Text()
-		if m.Text() != r.stored[config] {
+		if _, isRenamed := r.renamed[config]; isRenamed || m.Text() != r.stored[config] {
 			changed = append(changed, m)
 		}
 	}
@@ -72,12 +72,37 @@ func (r *Reporter) writeMember(ctx context.Context, m *reports.Member) error {
 		return err
 	}
 	r.stored[m.Config] = text
-	if previous, isRenamed := r.renamed[m.Config]; isRenamed {
-		delete(r.renamed, m.Config)
-		_ = r.Identities[m.Config].SaveLabel(m.Label()) // Otherwise the next start makes another member.
-		_ = r.end(ctx, previous)                        // Access rules may refuse the previous name. Then somebody has to forget it.
+	previous, isRenamed := r.renamed[m.Config]
+	if !isRenamed {
+		return nil
+	}
+	if err := r.endRenamed(ctx, previous); err == nil { // Access rules may refuse the previous name. Then somebody has to forget it.
+		r.finishRename(m)
 	}
 	return nil
+}
+
+// endRenamed ends a member under a previous name, and its reports. If they only expired, nodes would record a [reports.Absence].
+func (r *Reporter) endRenamed(ctx context.Context, previous reports.Member) error {
+	for _, report := range r.Reports() {
+		if report.Config != previous.Config {
+			continue
+		}
+		report.Name = previous.Name
+		report.At = time.Now().UTC()
+		report.Ended = true
+		key := r.identifyAs(&previous, &report)
+		if err := r.put(ctx, key, report.Text(), reports.TTL); err != nil {
+			return err
+		}
+	}
+	return r.end(ctx, previous)
+}
+
+// finishRename saves the new label. Call it when the previous member is gone: until then, the next start needs the previous label.
+func (r *Reporter) finishRename(m *reports.Member) {
+	delete(r.renamed, m.Config)
+	_ = r.Identities[m.Config].SaveLabel(m.Label()) // The next start finds the member by the previous label, too.
 }
 
 // maxNewerBytes is the room for [reports.Member].Newer, which is enough for some hundred changes.
@@ -168,6 +193,9 @@ func (r *Reporter) enrolOne(config string, enrolled map[string]reports.Member) *
 	}
 	r.members[config] = m
 	r.ids.set(config, m.ID)
+	if previous, isRenamed := r.renamed[config]; isRenamed && enrolled[previous.Label()].ID == "" {
+		r.finishRename(m)
+	}
 	known, isEnrolled := enrolled[m.Label()]
 	for _, other := range enrolled {
 		sharesKeys := other.Name == m.Name && other.Config == m.Config && other.ID != m.ID && !other.Clone
@@ -190,9 +218,13 @@ func (r *Reporter) resume(config string, enrolled map[string]reports.Member) *re
 	if id, same := strings.CutPrefix(label, r.Name+"."); same && len(id) == len(reports.NewID()) {
 		return r.newMember(config, id)
 	}
+	successor := r.memberWith(config, reports.KeyHash(config, label)) // A rename that was interrupted continues with the same id.
 	if there && previous.InstanceID == r.InstanceID {
 		r.renamed[config] = previous
-		return r.memberWith(config, reports.NewID())
+		return successor
+	}
+	if written, isWritten := enrolled[successor.Label()]; isWritten && written.InstanceID == r.InstanceID {
+		return r.newMember(config, successor.ID)
 	}
 	return r.newMember(config, reports.NewID())
 }
@@ -230,6 +262,9 @@ func (r *Reporter) Leave(ctx context.Context, config string) {
 	var err error
 	if m != nil {
 		err = r.end(ctx, *m)
+	}
+	if previous, isRenamed := r.renamed[config]; isRenamed {
+		_ = r.endRenamed(ctx, previous) // Access rules may refuse either name.
 	}
 	for key, report := range r.lastReports(config) {
 		if report.Ended = true; err == nil {

@@ -3,6 +3,7 @@ package publish
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -276,4 +277,94 @@ func TestRefusedNameKeepsMember(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A write can fail before or after it has reached the registry. Whichever of a rename does, nothing of the previous name remains.
+func TestInterruptedRename(t *testing.T) {
+	t.Parallel()
+	sequels := map[string]func(s store, r *Reporter, l *label){
+		"next round": func(s store, r *Reporter, l *label) {
+			renew(r)
+			s.want(l.text)
+		},
+		"restart": func(s store, _ *Reporter, l *label) {
+			s.start("new", "", l)
+			s.want(l.text)
+		},
+		"reload": func(s store, r *Reporter, l *label) {
+			next := s.create("new", "", l)
+			next.Succeed(r)
+			renew(next)
+			s.want(l.text)
+		},
+		"shutdown": func(s store, r *Reporter, _ *label) {
+			r.LeaveAll(s.t.Context())
+			s.want()
+		},
+	}
+	for name, sequel := range sequels {
+		for failing := range 5 {
+			for _, arrives := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s after write %d, arrives=%v", name, failing, arrives), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						s, l := store{t, map[string]string{}}, &label{}
+						s.start("old", "", l)
+						r := s.create("new", "", l)
+						interrupt(r, failing, arrives)
+						sequel(s, r, l)
+						for _, text := range s.values {
+							report, err := reports.Parse(text)
+							if err == nil && report.Name == "old" && report.Service != "" && !report.Ended {
+								t.Errorf("nodes will miss the load balancer when this expires: %s", text)
+							}
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// interrupt is a round whose writes fail from one on. That one may arrive all the same.
+func interrupt(r *Reporter, failing int, arrives bool) {
+	put, writes := r.Put, -1
+	r.Put = func(ctx context.Context, key, value string, ttl time.Duration) error {
+		writes++
+		if writes < failing {
+			return put(ctx, key, value, ttl)
+		}
+		if writes == failing && arrives {
+			_ = put(ctx, key, value, ttl)
+		}
+		return context.Canceled
+	}
+	renew(r)
+	r.Put = put
+}
+
+// Access rules may refuse the previous name. Then somebody has to forget it, and lbsync stops trying.
+func TestRefusedPreviousName(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, l := store{t, map[string]string{}}, &label{}
+		s.start("old", "", l)
+		previous := l.text
+		r := s.create("new", "", l)
+		put, refusals := r.Put, 0
+		r.Put = func(ctx context.Context, key, value string, ttl time.Duration) error {
+			if path.Base(key) == previous {
+				refusals++
+				return fs.ErrPermission
+			}
+			return put(ctx, key, value, ttl)
+		}
+		renew(r)
+		r.report(t.Context(), changedOnly)
+		delete(s.values, reports.MemberDir("/r")+"/"+previous)
+		renew(r, r)
+		s.want(l.text)
+		if refusals != 1 || r.Failure() != "" {
+			t.Errorf("%d refusals, and the failure %q", refusals, r.Failure())
+		}
+	})
 }

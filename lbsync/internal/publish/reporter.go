@@ -55,7 +55,7 @@ type Reporter struct {
 
 	members      map[string]*reports.Member // by file
 	stored       map[string]string          // the texts that the registry is known to have of them, by file
-	renamed      map[string]reports.Member  // the members under a previous name, by file, until the new ones are written
+	renamed      map[string]reports.Member  // the members under a previous name, by file, until they have ended
 	ids          memberIDs
 	previous     *Reporter              // until the balancers that only it had have left
 	latest       map[string]*sentReport // by key
@@ -80,7 +80,7 @@ func (r *Reporter) Succeed(previous *Reporter) {
 		}
 		if r.Name == previous.Name {
 			r.members[config] = m
-		} else { // It continues as after a restart, and its reports expire.
+		} else { // It continues as after a restart.
 			maps.DeleteFunc(previous.latest, func(_ string, sent *sentReport) bool { return sent.report.Config == config })
 		}
 	}
@@ -215,8 +215,13 @@ func (r *Reporter) report(ctx context.Context, what scope) (tried bool) {
 
 // identify gives a report the id of its member, and returns its key.
 func (r *Reporter) identify(report *reports.Report) string {
+	return r.identifyAs(r.members[report.Config], report)
+}
+
+// identifyAs does that for a given member, which may be nil.
+func (r *Reporter) identifyAs(m *reports.Member, report *reports.Report) string {
 	clone := ""
-	if m := r.members[report.Config]; m != nil {
+	if m != nil {
 		report.Member = m.ID
 		if m.Clone {
 			clone = m.ID
