@@ -238,6 +238,7 @@ type nginxData struct {
 	InHTTP                  string
 	InServer                []string
 	HasHTTP2, HasMinTimeout bool
+	AccessLog               *accessLog
 }
 
 // templateData also returns the files for HTTPS, which need the cluster's CA.
@@ -252,6 +253,7 @@ func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes
 	if err != nil {
 		return data, nil, err
 	}
+	data.AccessLog = packagedLog(s.http)
 	data.IPv6Bind = s.findIPv6Bind(ctx, bind)
 	data.Listen = bind
 	if strings.HasPrefix(bind, ":") {

@@ -183,3 +183,37 @@ func TestFreshNginxChangesRealIP(t *testing.T) {
 		t.Errorf("with a line of the operator's: %v", err)
 	}
 }
+
+// The frontend adds the host to the lines of a package's access log, and leaves any other log alone.
+func TestFreshNginxLogsTheHost(t *testing.T) {
+	t.Parallel()
+	const redHat = `log_format main '$remote_addr - $remote_user [$time_local] "$request" '
+        '$status $body_bytes_sent "$http_referer" '
+        '"$http_user_agent" "$http_x_forwarded_for"';`
+	for name, c := range map[string]struct {
+		lines string
+		last  string // the last field before the added ones; empty if the log stays as it is
+	}{
+		"Debian":     {"access_log DIR/access.log;", "$http_user_agent"},
+		"Red Hat":    {redHat + "access_log DIR/access.log main;", "$http_x_forwarded_for"},
+		"off":        {"access_log off;", ""},
+		"own format": {"log_format main '$status'; access_log DIR/access.log main;", ""},
+		"options":    {"access_log DIR/access.log combined buffer=32k;", ""},
+		"two logs":   {"access_log DIR/access.log; access_log DIR/other.log;", ""},
+		"our name":   {"log_format rollcall '$status'; access_log DIR/access.log;", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, dir := newFreshNginx(t, map[string]string{"nginx.conf": strings.Replace(packagedNginx, "access_log off;", c.lines, 1)})
+			carryOutNginx(t, f)
+			frontend := read(t, dir+"/conf.d/frontend.conf")
+			isExtended := strings.Contains(frontend, "access_log "+dir+"/access.log rollcall;")
+			if isExtended != (c.last != "") || isExtended && !strings.Contains(frontend, c.last+"\" '\n") {
+				t.Errorf("the frontend is:\n%s", frontend)
+			}
+			if again := carryOutNginx(t, f); again != nil {
+				t.Errorf("a second run changes %v", again)
+			}
+		})
+	}
+}
