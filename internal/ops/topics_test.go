@@ -54,8 +54,8 @@ type topic struct {
 
 var topics = map[*reports.Topic]topic{
 	reports.Routes:   {setRoute, reportRoutes, ending{succeeds, 0, "routes are off on lb2"}},
-	reports.Settings: {setSticky, reportSettings, ending{unmet, 2 * time.Second, "lb2 lb.cfg: its lbsync is too old"}},
-	reports.HTTPS:    {addCertificate, reportHTTPS, ending{unmet, 2 * time.Second, "lb2 lb.cfg: its lbsync is too old"}},
+	reports.Settings: {setSticky, reportSettings, ending{unmet, 2 * time.Second, "lb2: its lbsync is too old"}},
+	reports.HTTPS:    {addCertificate, reportHTTPS, ending{unmet, 2 * time.Second, "lb2: its lbsync is too old"}},
 }
 
 // An ending is the result of a command, its duration, and a part of its output.
@@ -78,7 +78,7 @@ func TestEveryTopicEndsItsWaitByOneRule(t *testing.T) {
 	rows := map[string]func(*cluster) ending{
 		"slow": func(c *cluster) ending {
 			c.after(later, func() { c.report(lb2, confirms) })
-			return ending{succeeds, later, "lb2 lb.cfg: "}
+			return ending{succeeds, later, "lb2: "}
 		},
 		"silent": func(c *cluster) ending {
 			c.dropReport(lb2)
@@ -93,19 +93,19 @@ func TestEveryTopicEndsItsWaitByOneRule(t *testing.T) {
 				c.dropReport(lb2)
 				c.remove(lb2.Key(dirs.Reports))
 			})
-			return ending{unknown, limit, "lb2 lb.cfg: it vanished"}
+			return ending{unknown, limit, "lb2: it vanished"}
 		},
 		"shut down": func(c *cluster) ending {
 			ended := lb2
 			ended.Ended = true
 			c.after(later, func() { c.enrol(ended) })
-			return ending{succeeds, later, "lb1 lb.cfg: "}
+			return ending{succeeds, later, "lb1: "}
 		},
 		"rebooted": func(c *cluster) ending {
 			c.dropReport(lb2)
 			c.enrol(reports.Placeholder(lb2))
 			c.after(later, func() { c.report(lb2, confirms) })
-			return ending{succeeds, later, "lb2 lb.cfg: "}
+			return ending{succeeds, later, "lb2: "}
 		},
 		"rebooted without lbsync": func(c *cluster) ending {
 			c.dropReport(lb2)
@@ -114,17 +114,17 @@ func TestEveryTopicEndsItsWaitByOneRule(t *testing.T) {
 		},
 		"refusing": func(c *cluster) ending {
 			c.after(0, func() { c.report(lb2, refuses) })
-			return ending{unmet, 2 * time.Second, "lb2 lb.cfg: "}
+			return ending{unmet, 2 * time.Second, "lb2: "}
 		},
 		"refusing for a moment": func(c *cluster) ending {
 			c.after(0, func() { c.report(lb2, refuses) })
 			c.after(time.Second, func() { c.report(lb2, confirms) })
-			return ending{succeeds, time.Second, "lb2 lb.cfg: "}
+			return ending{succeeds, time.Second, "lb2: "}
 		},
 		"refusing, after lb1 has": func(c *cluster) ending {
 			c.first = refuses
 			c.after(later, func() { c.report(lb2, refuses) })
-			return ending{unmet, later + 2*time.Second, "lb2 lb.cfg: "}
+			return ending{unmet, later + 2*time.Second, "lb2: "}
 		},
 		"silent, while lb1 refuses": func(c *cluster) ending {
 			c.first = refuses

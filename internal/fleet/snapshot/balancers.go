@@ -17,9 +17,10 @@ import (
 type reported struct {
 	byPrefix map[string][]hoststate.Balancer
 	// others are the files in the directories that are about no service, such as ":members", by the names of those.
-	others map[string][]File
-	roster hoststate.Roster
-	index  uint64
+	others   map[string][]File
+	roster   hoststate.Roster
+	machines reports.Machines
+	index    uint64
 }
 
 // in returns the files of a directory that is about no service.
@@ -66,7 +67,35 @@ func (r *reported) enroll() *reported {
 	for _, f := range slices.Concat(r.in(reports.MemberDir), r.in(reports.AbsenceDir)) {
 		r.roster.Add(f.Key, f.Value)
 	}
+	r.shortenNames()
 	return r
+}
+
+// shortenNames leaves the file out of the name of each load balancer whose machine has no other.
+func (r *reported) shortenNames() {
+	r.machines = reports.Machines{}
+	for _, e := range r.roster {
+		r.machines.Add(e.Name, e.Config, false)
+	}
+	for _, balancers := range r.byPrefix {
+		for i := range balancers {
+			r.machines.Add(balancers[i].Name, balancers[i].Config, balancers[i].Ended)
+		}
+	}
+	for i := range r.roster {
+		r.machines.ShortenMember(&r.roster[i].Member)
+	}
+	for _, balancers := range r.byPrefix {
+		for i := range balancers {
+			r.machines.Shorten(&balancers[i].Report)
+		}
+	}
+}
+
+// Machines returns the load balancers of each machine, as far as they are enrolled or report on some services.
+func (s Source) Machines(ctx context.Context, prefixes ...string) (reports.Machines, error) {
+	r, err := s.readReports(ctx, prefixes...)
+	return r.machines, err
 }
 
 // of returns the load balancers of some services, the silent ones too.
@@ -206,10 +235,11 @@ type Balancer struct {
 	Keys []string `json:"-"`
 
 	member string // the id in its reports, if the roster lacks it
+	name   string // for people
 }
 
 // String returns the name that people know it by.
-func (b Balancer) String() string { return reports.Report{Name: b.Name, Config: b.Config}.Balancer() }
+func (b Balancer) String() string { return cmp.Or(b.name, b.Name) }
 
 // Balancers returns all that have not ended, sorted by name and file.
 func (s Source) Balancers(ctx context.Context) ([]Balancer, error) {
@@ -222,7 +252,7 @@ func (r *reported) balancers() []Balancer {
 	for i, e := range r.roster {
 		all[i] = Balancer{
 			ID: path.Base(e.Key), Name: e.Name, Config: e.Config, InstanceID: e.InstanceID, Prefixes: e.Prefixes, Silent: true, Since: e.Since, Keys: []string{e.Key},
-			SettingsFault: e.SettingsFault, Newer: e.Newer, MoreNewer: e.MoreNewer, Rules: e.Rules,
+			SettingsFault: e.SettingsFault, Newer: e.Newer, MoreNewer: e.MoreNewer, Rules: e.Rules, name: e.Balancer(),
 		}
 		all[i].Keys = append(all[i].Keys, r.topicKeys(e.Member)...)
 	}
@@ -265,7 +295,7 @@ func (r *reported) addReport(all []Balancer, report *hoststate.Balancer) []Balan
 			return isSame && (b.member != "" || !slices.Contains(b.Prefixes, report.Prefix))
 		}
 		if i = slices.IndexFunc(all, isOwn); i < 0 {
-			i, all = len(all), append(all, Balancer{Name: report.Name, Config: report.Config, member: report.Member})
+			i, all = len(all), append(all, Balancer{Name: report.Name, Config: report.Config, member: report.Member, name: report.Balancer()})
 		}
 		all[i].Prefixes = slices.Compact(append(all[i].Prefixes, report.Prefix))
 	}

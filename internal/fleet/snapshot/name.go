@@ -8,12 +8,15 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/dirs"
+	"rollcall/internal/model/pool"
 )
 
 // A Name is what a user typed for a host.
 //
 // A name with a slash is a key: /web/fe1 or web/fe1. Any other name is an address (10.0.1.1, 10.0.1.1:8080), an instance ID, or the last
 // part of a key (fe1). The key of a joined host, /services/web/fe1, can also be written web/fe1.
+//
+// HAProxy's log writes an address as s_10.0.1.1_8080, and the host of one service as web/s_10.0.1.1_8080. Both are names too.
 type Name string
 
 // Key returns the name as an absolute key, and whether it is one.
@@ -27,8 +30,24 @@ func (n Name) joinedKey() (key string, ok bool) {
 	return path.Join(dirs.Services, service, name), service != "" && name != "" && !strings.Contains(name, "/")
 }
 
-// Address parses 10.0.1.1, 10.0.1.1:8080, fd00::1, [fd00::1] and [fd00::1]:8080. The port 0 stands for any.
+// server returns the parts of web/s_10.0.1.1_8080, and whether the name has this form.
+func (n Name) server() (service string, address Name, ok bool) {
+	service, name, _ := strings.Cut(string(n), "/")
+	_, isServer := pool.ParseName(name)
+	return service, Name(name), isServer && service != ""
+}
+
+// matchesServer reports whether HAProxy logs a host under this name, as in web/s_10.0.1.1_8080.
+func (n Name) matchesServer(key string, at netip.AddrPort) bool {
+	service, address, ok := n.server()
+	return ok && service == path.Base(path.Dir(key)) && address.MatchesAddress(at)
+}
+
+// Address parses 10.0.1.1, 10.0.1.1:8080, s_10.0.1.1_8080, fd00::1, [fd00::1] and [fd00::1]:8080. The port 0 stands for any.
 func (n Name) Address() (netip.AddrPort, bool) {
+	if at, isServer := pool.ParseName(string(n)); isServer {
+		return at, true
+	}
 	at, err := netip.ParseAddrPort(string(n))
 	if err != nil {
 		var ip netip.Addr
@@ -54,7 +73,7 @@ func (n Name) MatchesAddress(at netip.AddrPort) bool {
 func (n Name) Matches(key, instanceID string, at netip.AddrPort) bool {
 	if own, isKey := n.Key(); isKey {
 		joined, ok := n.joinedKey()
-		return own == key || ok && joined == key
+		return own == key || ok && joined == key || n.matchesServer(key, at)
 	}
 	return n != "" && (string(n) == instanceID || key != "" && string(n) == path.Base(key) || n.MatchesAddress(at))
 }

@@ -17,15 +17,37 @@ import (
 // ErrNoHost means that a name matches no host.
 var ErrNoHost = errors.New("no host matches")
 
-// Resolve returns the key of the one host with a name. A key stands for itself, registered or not. Hosts that have expired or were
-// removed count only if no other host matches, and after them those in a directory with settings.
+// Resolve returns the key of the one host with a name. It fails if [Source.Find] has several.
 func (s Source) Resolve(ctx context.Context, name Name) (string, error) {
-	if key, isKey := s.Locate(ctx, name).Key(); isKey {
-		return key, s.CheckNotMachine(ctx, key)
-	}
-	snap, _, err := s.readAllServices(ctx)
+	keys, err := s.Find(ctx, name)
 	if err != nil {
 		return "", err
+	}
+	if len(keys) > 1 {
+		return "", name.Ambiguous(keys)
+	}
+	return keys[0], nil
+}
+
+// Find returns the sorted keys of the hosts with a name, or [ErrNoHost]. A key stands for itself, registered or not.
+func (s Source) Find(ctx context.Context, name Name) ([]string, error) {
+	if key, isKey := s.Locate(ctx, name).Key(); isKey {
+		return []string{key}, s.CheckNotMachine(ctx, key)
+	}
+	keys, err := s.search(ctx, name)
+	if err == nil && len(keys) == 0 {
+		const advice = `run "registry hosts" for a list, or use a key such as /services/web/fe1 for a host that is not registered`
+		err = fmt.Errorf("%w %q; %s", ErrNoHost, string(name), advice)
+	}
+	return keys, err
+}
+
+// search returns the sorted keys of the hosts with a name. Hosts that have expired or were removed count only if no other host matches,
+// after them those in a directory with settings, and last those that listen at the name on their own machine's loopback.
+func (s Source) search(ctx context.Context, name Name) ([]string, error) {
+	snap, _, err := s.readAllServices(ctx)
+	if err != nil {
+		return nil, err
 	}
 	keys := matches(snap.Services, name)
 	if len(keys) == 0 {
@@ -34,18 +56,22 @@ func (s Source) Resolve(ctx context.Context, name Name) (string, error) {
 	if len(keys) == 0 {
 		keys = matches(snap.mixed, name)
 	}
-	switch len(keys) {
-	case 0:
-		return "", fmt.Errorf(`%w %q; run "registry hosts" for a list, or use a key such as /services/web/fe1 for a host that is not registered`, ErrNoHost, string(name))
-	case 1:
-		return keys[0], nil
+	if len(keys) == 0 {
+		keys = snap.loopbackMatches(name)
 	}
-	return "", name.Ambiguous(keys)
+	return keys, nil
 }
 
-// Locate returns /services/web/fe1 for web/fe1 if the registry knows of that key, and not of /web/fe1. Otherwise it returns the name,
-// also after an error: that comes again with the caller's next request.
+// Locate returns /services/web/fe1 for web/fe1 if the registry knows of that key, and not of /web/fe1. It also returns the key of the one
+// host that HAProxy logs as web/s_10.0.1.1_8080. Otherwise it returns the name, also after an error: that comes again with the caller's
+// next request.
 func (s Source) Locate(ctx context.Context, name Name) Name {
+	if _, _, isServer := name.server(); isServer {
+		keys, _ := s.search(ctx, name)
+		if len(keys) == 1 {
+			return Name(keys[0])
+		}
+	}
 	joined, ok := name.joinedKey()
 	if !ok {
 		return name
@@ -100,7 +126,7 @@ func matches(among []*Service, name Name) (keys []string) {
 		}
 		for b := range one.Reporting { // They may have different addresses for one key.
 			for host, addr := range b.Addresses {
-				if name.MatchesAddress(addr) {
+				if name.MatchesAddress(addr) || name.matchesServer(one.Key(host), addr) {
 					keys = append(keys, one.Key(host))
 				}
 			}
@@ -114,6 +140,20 @@ func (s *Snapshot) endedMatches(name Name) (keys []string) {
 	for _, h := range s.ended {
 		if name.matchesValue(h.Key, h.Value) {
 			keys = append(keys, h.Key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// loopbackMatches returns the hosts that nginx logs with an address such as 127.0.0.1:8080.
+func (s *Snapshot) loopbackMatches(name Name) (keys []string) {
+	for _, one := range s.Services {
+		for host, entry := range one.Entries {
+			server, err := hoststate.Parse(entry.Value)
+			if err == nil && name.MatchesAddress(server.ListenAddr()) {
+				keys = append(keys, one.Key(host))
+			}
 		}
 	}
 	slices.Sort(keys)
@@ -153,12 +193,12 @@ func (s *Snapshot) blindSpot(byInstanceID bool) string {
 		for i := range one.Balancers {
 			b := &one.Balancers[i]
 			if v := b.Of(hoststate.Host{}); v.State() == hoststate.Unknown {
-				return fmt.Sprintf("%s for %s: %v", b.Balancer(), one.Prefix, v)
+				return fmt.Sprintf("%s for %s: %v", b.Balancer(), one.Label(), v)
 			}
 			for other := range b.Addresses {
 				_, err := hoststate.Parse(one.Entries[other].Value)
 				if byInstanceID && err != nil && !b.Of(hoststate.Host{Key: other}).SafeToStop() {
-					return fmt.Sprintf("%s uses %s, whose instance ID is unknown", b.Balancer(), one.Key(other))
+					return fmt.Sprintf("%s uses %s, whose instance ID is unknown", b.Balancer(), one.HostLabel(other))
 				}
 			}
 		}

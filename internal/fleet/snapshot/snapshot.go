@@ -113,6 +113,7 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 	snap.kinds = classify(followed, r.offPrefixes(), root.files)
 	prefixes := slices.Sorted(maps.Keys(snap.kinds))
 	err = s.assemble(ctx, snap, prefixes, r.of(prefixes...), root.files, r)
+	snap.shortenNames(root.files)
 	snap.setMixedAside()
 	return snap, r, err
 }

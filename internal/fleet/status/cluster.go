@@ -67,14 +67,14 @@ func (s *Status) addNode(n *Node) {
 	}
 	if n.MissingSince.IsZero() && s.isRevoked(pki.Node, n.Name) {
 		add(" is revoked, but runs and receives all data, including secrets",
-			"Stop it and wipe its disk. If you cannot, rotate the gossip key without it; see docs/cluster.md#a-revoked-node-runs.")
+			"Stop it and wipe its disk. If you cannot, rotate the gossip key without it; see docs/guides/cluster.md#a-revoked-node-runs.")
 	}
 	for _, warning := range n.Readiness.Warnings {
 		kind, _, _ := strings.Cut(warning, ":")
 		switch kind {
 		case "members": // A missing node is listed once.
 		case "ca":
-			add(": "+warning, "Renew it before then, or no machine can reach the nodes. See docs/tls.md#renew-the-ca.")
+			add(": "+warning, "Renew it before then, or no machine can reach the nodes. See docs/reference/tls.md#renew-the-ca.")
 		default:
 			add(": "+warning, actionLog)
 		}
@@ -86,7 +86,7 @@ func missingNode(n *Node, now time.Time) Problem {
 	return Problem{
 		Severity: Degraded, Kind: OfNode, Subject: n.Name,
 		Text:   "Node " + n.Name + " is missing since " + text.Clock(n.MissingSince, now) + " UTC",
-		Action: "Start it." + retire, advice: adviseStart(units[pki.Node], n.Name) + retire,
+		Action: adviseStart(units[pki.Node], n.Name) + retire, startsMachine: true,
 	}.at(origin{absentMachine, n.Name})
 }
 
@@ -120,14 +120,18 @@ func (s *Status) addBalancer(b snapshot.Balancer) {
 	switch {
 	case b.Silent:
 		state = BalancerSilent
-		retire := ` If it is retired, run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`
-		advice := adviseStart(units[pki.Balancer], b.Name) + retire
-		if s.isJoined(pki.Balancer, b.Name) {
-			advice += ` Then also run "` + revokeCommand(pki.Balancer, b.Name) + `".`
+		forget := `run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`
+		action := adviseStart(units[pki.Balancer], b.Name) + " If it is retired, " + forget
+		isRevoked := s.isRevoked(pki.Balancer, b.Name)
+		switch {
+		case isRevoked:
+			action = "It is revoked, and keeps its last hosts. Stop its HAProxy or nginx, then " + forget
+		case s.isJoined(pki.Balancer, b.Name):
+			action += ` Then also run "` + revokeCommand(pki.Balancer, b.Name) + `".`
 		}
 		s.add(Problem{
 			Severity: Unknown, Text: "Load balancer " + b.String() + " does not report, so it is unknown which hosts it serves",
-			Action: "Start its lbsync." + retire, advice: advice,
+			Action: action, startsMachine: !isRevoked,
 			Kind: OfSilentBalancer, Subject: b.Keys[0],
 		}.at(origin{absentMachine, b.Name}))
 	case b.Stopped:

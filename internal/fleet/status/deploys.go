@@ -43,7 +43,7 @@ func (j serviceJudge) deployAction(h *hoststate.Summary, reason string) string {
 // drainTarget returns the word that names a host's drain in a command: its key, or its machine if that is drained.
 func (j serviceJudge) drainTarget(h *hoststate.Summary) string {
 	if _, isOwn := j.Marks.Find(j.Key(h.Name), j.now); isOwn {
-		return text.ShellWord(j.Key(h.Name))
+		return text.ShellWord(j.HostLabel(h.Name))
 	}
 	return text.ShellWord(h.Machine)
 }

@@ -89,7 +89,7 @@ func (j serviceJudge) hostProblems(isUnused bool) (all []Problem) {
 			all = append(all, j.ofOutliers(hosts))
 			continue
 		}
-		p := j.ofHosts(hosts, hostAction(hosts[0], fault, text.ShellWord(j.Key(hosts[0].Name))))
+		p := j.ofHosts(hosts, j.hostAction(hosts[0], fault))
 		switch p.Text += ": " + fault; {
 		case hosts[0].IsSilent:
 			latest := slices.MaxFunc(hosts, func(a, b *hoststate.Summary) int { return a.Since.Compare(b.Since) })
@@ -120,7 +120,7 @@ func (j serviceJudge) ofOutliers(hosts []*hoststate.Summary) Problem {
 	for i, h := range hosts {
 		names[i] = h.Name
 	}
-	action := hostAction(hosts[0], traffic.HostFault, text.ShellWord(j.Key(names[0])))
+	action := j.hostAction(hosts[0], traffic.HostFault)
 	if hoststate.IsOnlyLate(j.Balancers, names[0]) {
 		action = "Compare a page from " + hosts[0].Addr + " with one from a quicker host, whose answers may be empty or wrong."
 	}
@@ -136,7 +136,7 @@ func (j serviceJudge) overload() []Problem {
 		return nil
 	}
 	what := fmt.Sprintf("%s is overloaded: the health check fails on %d of %s (%s), but requests continue",
-		j.Prefix, len(busy), text.Count(len(j.Entries), "host"), busy[0].Check)
+		j.Label(), len(busy), text.Count(len(j.Entries), "host"), busy[0].Check)
 	action := "Add hosts or workers, or find what slows the application down, such as its database."
 	if strings.HasPrefix(busy[0].Check, healthcheck.TooManyRequests) {
 		action = "Add hosts, or exempt the check's path from the application's rate limit."
@@ -175,32 +175,33 @@ func (j serviceJudge) kindOfLoss(silent []*hoststate.Summary) Kind {
 
 // ofHosts returns a problem whose text names some hosts.
 func (j serviceJudge) ofHosts(hosts []*hoststate.Summary, action string) Problem {
-	keys := make([]string, len(hosts))
+	names := make([]string, len(hosts))
 	for i, h := range hosts {
-		keys[i] = j.Key(h.Name)
+		names[i] = j.HostLabel(h.Name)
 	}
-	p := Problem{Severity: Degraded, Service: j.Prefix, Text: Some(keys), Action: action, Kind: OfHost, Subject: keys[0]}
+	p := Problem{Severity: Degraded, Service: j.Prefix, Text: Some(names), Action: action, Kind: OfHost, Subject: j.Key(hosts[0].Name)}
 	if slices.ContainsFunc(hosts, func(h *hoststate.Summary) bool { return j.Serving(h.Name) > 0 }) {
 		return p.at(origin{lostHosts, j.Prefix}, origin{servingHosts, j.Prefix})
 	}
 	return p.at(origin{lostHosts, j.Prefix})
 }
 
-func hostAction(h *hoststate.Summary, fault, key string) string {
+func (j serviceJudge) hostAction(h *hoststate.Summary, fault string) string {
+	name := text.ShellWord(j.HostLabel(h.Name))
 	switch {
 	case h.IsSilent:
 		const action = `Check the host with "registry why %[1]s", or add another. If it is retired, run "registry drain %[1]s --for 24h".`
-		return fmt.Sprintf(action, key)
+		return fmt.Sprintf(action, name)
 	case h.Rejection == pool.ReasonLoopback:
 		return "Do that, or join its machine as a load balancer too. See docs/hosts.md#one-machine-with-all-roles."
 	case h.State == hoststate.WordRejected:
-		return fmt.Sprintf(`Correct the registration, or run "registry rm %s".`, key)
+		return fmt.Sprintf(`Correct the registration, or run "registry rm %s".`, text.ShellWord(j.Key(h.Name))) // It takes only keys.
 	case h.IsHung:
 		return fmt.Sprintf("Restart the application on %s, or find what it waits for, such as a lock or its database.", h.Addr)
 	case h.Fails, h.State == hoststate.WordDown, fault == traffic.HostFault:
-		return fmt.Sprintf(`Check the application on %s, or run "registry drain %s".`, h.Addr, key)
+		return fmt.Sprintf(`Check the application on %s, or run "registry drain %s".`, h.Addr, name)
 	}
-	return fmt.Sprintf(`Run "registry why %s", and "registry lbsync explain %[1]s" on the load balancer.`, key)
+	return fmt.Sprintf(`Run "registry why %s", and "registry lbsync explain %[1]s" on the load balancer.`, name)
 }
 
 // Differences says which load balancers do not do what the registry asks, and why, if others do.
@@ -230,7 +231,8 @@ func (l *routeList) differences(s *snapshot.Service, now time.Time) (all []Probl
 			})
 			isExcused := isStarting && verb.isWanted
 			if len(hosts) > 0 && !isExcused {
-				p := serviceJudge{Service: s}.ofHosts(hosts, hostAction(hosts[0], Fault(s, hosts[0], now), text.ShellWord(s.Key(hosts[0].Name))))
+				j := serviceJudge{Service: s}
+				p := j.ofHosts(hosts, j.hostAction(hosts[0], Fault(s, hosts[0], now)))
 				p.Text = b.Balancer() + verb.words + p.Text + ": " + whyDiffers(b)
 				all = append(all, p.dueTo(origin{faultyBalancer, b.Balancer()}))
 			}

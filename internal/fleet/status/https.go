@@ -7,6 +7,7 @@ import (
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 )
 
 const (
@@ -114,8 +115,9 @@ func hasVisitors(site *Site, all []Site) bool {
 func (s *Status) downBalancers() map[string]bool {
 	isDown := map[string]bool{}
 	for _, b := range s.Balancers {
-		wasDown, isKnown := isDown[b.String()]
-		isDown[b.String()] = b.State != BalancerReporting && (wasDown || !isKnown)
+		name := nameOf(reports.Member{Name: b.Name, Config: b.Config}).Full
+		wasDown, isKnown := isDown[name]
+		isDown[name] = b.State != BalancerReporting && (wasDown || !isKnown)
 	}
 	return isDown
 }
@@ -124,8 +126,9 @@ func (s *Status) downBalancers() map[string]bool {
 func (s *Status) addHTTPSErrors(found *siteFindings) {
 	for _, r := range s.snap.HTTPS.Reports {
 		name := r.Balancer()
+		isDown := found.isDown[r.BalancerName().Full]
 		isServed := func(site Site) bool { return r.Takes(site.Wanted) && site.atReporting(r).State == Serves }
-		if r.Error == "" || r.IsStopped || found.isDown[name] || found.mentions(name) || !slices.ContainsFunc(s.Sites, isServed) {
+		if r.Error == "" || r.IsStopped || isDown || found.mentions(name) || !slices.ContainsFunc(s.Sites, isServed) {
 			continue
 		}
 		s.add(Problem{
@@ -140,8 +143,8 @@ func (s *Status) addMissingHTTPSReports(isDown map[string]bool) {
 	isOld := func(t time.Time) bool { return s.snap.At.Sub(t) > firstReportTime }
 	hasOldCertificate := func(site Site) bool { return site.Wanted.Certificate != nil && isOld(site.Wanted.Certificate.Stored) }
 	for _, m := range s.snap.HTTPS.Silent {
-		if isOld(m.Started) && !isDown[nameOf(m)] && slices.ContainsFunc(s.Sites, hasOldCertificate) {
-			what := "Load balancer " + nameOf(m) + " does not report its HTTPS certificates"
+		if isOld(m.Started) && !isDown[nameOf(m).Full] && slices.ContainsFunc(s.Sites, hasOldCertificate) {
+			what := "Load balancer " + nameOf(m).String() + " does not report its HTTPS certificates"
 			s.add(Problem{Severity: Unknown, Kind: OfSite, Text: what, Action: actionLbsyncLog}.at(origin{absentMachine, m.Name}))
 		}
 	}

@@ -121,7 +121,10 @@ func TestIncidents(t *testing.T) {
 		}, []string{"Load balancer lb1 h.cfg: line 3", "effect: /green/h1: no load", "effect: Route a.test", `-> Run "registry lbsync status"`}},
 		"two routes have typos": {func(f *farm) {
 			f.routes = view("a.test bleu;b.test gren", balancer("lb1"))
-		}, []string{"Requests to a.test fail", "-> ", "Requests to b.test fail", "-> "}},
+		}, []string{
+			"Requests to a.test fail", `-> If you meant blue, run "registry route set a.test blue". Register`,
+			"Requests to b.test fail", `-> If you meant green, run "registry route set b.test green". Register`,
+		}},
 	} {
 		f := farm{blue: service(t, "blue", traffic.Answering, 2), green: service(t, "green", traffic.Answering, 2), routes: view("")}
 		tt.breakIt(&f)

@@ -149,7 +149,8 @@ func (s *Status) addUnfollowed() {
 			slices.ContainsFunc(followed, func(prefix string) bool { return snapshot.IsAtOrBelow(prefix, one.Prefix) }) {
 			continue
 		}
-		p := ofService(one, NoBalancer, "No load balancer follows "+one.Prefix+", so its hosts get no traffic", "If they should, add the service to lbsync.yaml.")
+		what := "No load balancer follows " + one.Label() + ", so its hosts get no traffic"
+		p := ofService(one, NoBalancer, what, "If they should, add the service to lbsync.yaml.")
 		meant := dirs.Services + one.Prefix
 		if path.Dir(one.Prefix) == "/" {
 			p.Action = "If they should, register them in " + meant + "."

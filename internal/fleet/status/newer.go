@@ -62,7 +62,7 @@ func (s *Status) describeChange(c reports.Change) (what, action string) {
 	case dirs.Routes:
 		return describeRoute(c, key)
 	case dirs.Drains:
-		return describeDrain(c, key, s.snap.At)
+		return describeDrain(c, s.drainLabel(key), s.snap.At)
 	case dirs.Settings:
 		return s.describeSetting(c, key)
 	case dirs.HTTPS:
@@ -89,10 +89,18 @@ func describeRoute(c reports.Change, key string) (what, action string) {
 	return "route " + name + " leads to " + e.Target.String(), repeatOrEnd(command(words...), command("route", "rm", name))
 }
 
-func describeDrain(c reports.Change, key string, now time.Time) (what, action string) {
-	if strings.Contains(key, "/") {
-		key = "/" + key
+// drainLabel names the machine or the host whose mark has a key below the directory of the drains.
+func (s *Status) drainLabel(key string) string {
+	if !strings.Contains(key, "/") {
+		return key
 	}
+	if one, name := s.snap.ServiceOf("/" + key); one != nil {
+		return one.HostLabel(name)
+	}
+	return "/" + key
+}
+
+func describeDrain(c reports.Change, key string, now time.Time) (what, action string) {
 	undrain := command("undrain", key, "--all")
 	m := drain.Parse(c.Value)
 	switch {

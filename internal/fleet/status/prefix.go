@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
@@ -21,8 +22,12 @@ func (j serviceJudge) wrongPrefixes() (all []Problem) {
 		}
 		what := fmt.Sprintf("Load balancer %s follows the prefix %s, but holds hosts that are registered in %s, so it misses their changes",
 			e.Balancer(), j.Prefix, Some(others))
+		service := "SERVICE"
+		if names := j.Names(); len(names) == 1 {
+			service = text.ShellWord(names[0])
+		}
 		action := "Correct the prefix in its lbsync.yaml and reload lbsync. If it is right, register the hosts in " + j.Prefix +
-			`, or run "registry lbsync release SERVICE" on the load balancer.`
+			`, or run "registry lbsync release ` + service + `" on the load balancer.`
 		all = append(all, Problem{Severity: Degraded, Service: j.Prefix, Text: what, Action: action, Kind: OfBalancer})
 	}
 	return all

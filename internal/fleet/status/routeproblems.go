@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
@@ -41,7 +42,7 @@ func (f *findings) add(s RouteState) Health {
 	var at groups[cause, string]
 	for _, p := range s.Problems {
 		for _, c := range f.causesOf(s, p) {
-			at.add(c, p.Balancer)
+			at.add(c, p.Balancer.String())
 		}
 	}
 	health := Degraded
@@ -55,8 +56,8 @@ func (f *findings) add(s RouteState) Health {
 }
 
 // named returns the reports of the load balancers with a name. Clones share one.
-func (f *findings) named(balancer string) []route.Report {
-	return slices.DeleteFunc(slices.Clone(f.reports), func(r route.Report) bool { return r.Balancer() != balancer })
+func (f *findings) named(balancer reports.BalancerName) []route.Report {
+	return slices.DeleteFunc(slices.Clone(f.reports), func(r route.Report) bool { return r.BalancerName() != balancer })
 }
 
 // causesOf returns why a load balancer fails a route's requests, if it does, and why it does not serve the route as it is written.
@@ -88,7 +89,7 @@ func (f *findings) isOverload(p RouteFault, target route.Target) bool {
 }
 
 // outage returns why a load balancer has no host for a target; zero if it has one, or is stopped.
-func (f *findings) outage(balancer string, target route.Target) route.Fault {
+func (f *findings) outage(balancer reports.BalancerName, target route.Target) route.Fault {
 	for _, r := range f.named(balancer) {
 		switch known := target.Among(r.Has); {
 		case r.Stopped || target.First == "" || r.CanServe(target):
@@ -116,7 +117,7 @@ func (f *findings) problems() (all []Problem) {
 		}
 	}
 	for c, names := range f.names.all {
-		p := Problem{Severity: c.severity(), Kind: OfRoute, Text: c.sentence(names), Action: c.action()}
+		p := Problem{Severity: c.severity(), Kind: OfRoute, Text: c.sentence(names), Action: c.action(names[0])}
 		if len(names) == 1 {
 			p.Subject = string(names[0])
 		}
@@ -129,6 +130,17 @@ func (f *findings) problems() (all []Problem) {
 		default:
 		}
 		all = append(all, p)
+	}
+	return all
+}
+
+// unknownServices returns the services that some load balancers lack, by the texts of their problems.
+func (f *findings) unknownServices() map[string]unknownService {
+	all := map[string]unknownService{}
+	for c, names := range f.names.all {
+		if c.Reason == route.UnknownService || c.Reason == route.AwaitsHost {
+			all[c.sentence(names)] = unknownService{name: c.Detail, firstRoute: names[0]}
+		}
 	}
 	return all
 }
@@ -172,22 +184,26 @@ func (c cause) sentence(names []route.Name) string {
 	return routes + Some(names) + at + ": " + c.String()
 }
 
-func (c cause) action() string {
+// action is for the first of the routes with the cause.
+func (c cause) action(name route.Name) string {
+	set := command("route", "set", string(name), "SERVICE")
+	remove := command("route", "rm", string(name))
 	switch c.Reason {
 	case route.NoHealthyHost:
-		return `Run "registry hosts", then fix or undrain the hosts. Or change the route with "registry route set".`
+		return `Run "registry hosts", then fix or undrain the hosts. Or change the route with ` + set + "."
 	case route.AwaitsHost:
-		return `Register a host of the service. Or change the route with "registry route set", or remove it with "registry route rm".`
+		return "Register a host of the service. Or change the route with " + set + ", or remove it with " + remove + "."
 	case route.UnknownService:
-		return `Register a host of the service, and check services in lbsync.yaml. Or change the route with "registry route set".`
+		return "Register a host of the service, and check services in lbsync.yaml. Or change the route with " + set +
+			", or remove it with " + remove + "."
 	case route.InvalidName:
 		return `Remove the key with "registry rm", and use "registry route set".`
 	case route.InvalidTarget:
-		return `Correct the route with "registry route set".`
+		return "Correct the route with " + set + "."
 	case route.OtherDomain, route.ServiceDenied, route.HostDenied:
-		return `Change routes in lbsync.yaml, or remove the route with "registry route rm".`
+		return "Change routes in lbsync.yaml, or remove the route with " + remove + "."
 	case route.Shadowed, route.SharesIgnored, route.UnsafeRule, route.NameLeaks:
-		return "Correct the load balancer's configuration, and reload it. See docs/route-rules.md."
+		return "Correct the load balancer's configuration, and reload it. See docs/reference/route-rules.md."
 	default:
 		return actionList
 	}

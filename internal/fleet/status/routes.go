@@ -47,8 +47,9 @@ type routeList struct {
 	reports   []route.Report
 	silent    []reports.Member
 	problems  []Problem
-	kept      map[string][]route.Name // see [findings.kept]
-	leads     map[string]lead         // by the names of the routes' services
+	kept      map[string][]route.Name   // see [findings.kept]
+	unknown   map[string]unknownService // see [findings.unknownServices]
+	leads     map[string]lead           // by the names of the routes' services
 	isPartial bool
 }
 
@@ -84,6 +85,7 @@ func newRouteList(v *snapshot.Routes) *routeList {
 	sortRoutes(l.routes)
 	l.problems = found.problems()
 	l.kept = found.kept()
+	l.unknown = found.unknownServices()
 	return l
 }
 
@@ -149,6 +151,9 @@ func (s *Status) addRoutes() {
 		if s.listsAsNewer(l.kept[p.Text]) {
 			continue
 		}
+		if unknown, isUnknown := l.unknown[p.Text]; isUnknown {
+			p.Action = s.correction(unknown) + p.Action
+		}
 		for i := 0; p.Severity == Outage && i < len(l.routes) && l.routes[i].Health == Outage; i++ {
 			if string(l.routes[i].Name) == p.Subject {
 				p = p.withRollback(s.rollback(&l.routes[i]))
@@ -184,7 +189,7 @@ func (s *Status) withKnownOrigins(p Problem) Problem {
 func (s *Status) addUnrouted() {
 	for _, m := range s.routes.silent {
 		if !slices.ContainsFunc(s.Balancers, func(b Balancer) bool { return b.Silent && b.ID == m.Label() }) {
-			name := reports.Report{Name: m.Name, Config: m.Config}.Balancer()
+			name := nameOf(m).String()
 			p := Problem{Severity: Unknown, Text: "Load balancer " + name + " does not report its routes", Action: actionLbsync, Kind: OfRoute}
 			s.add(p.at(origin{absentMachine, m.Name}))
 		}

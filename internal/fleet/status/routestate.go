@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
@@ -17,7 +18,7 @@ type RouteState struct {
 	// Answered is true if a rule of the operator's responds to its requests on each load balancer that has it.
 	Answered bool `json:"answered,omitempty"`
 	// Balancers are those that report no problem with it.
-	Balancers []string `json:"balancers"`
+	Balancers []reports.BalancerName `json:"balancers"`
 	// Problems leave out a load balancer whose limits withhold the route, unless the route has no other.
 	Problems []RouteFault `json:"problems,omitempty"`
 }
@@ -25,7 +26,7 @@ type RouteState struct {
 // A RouteFault says why a load balancer does not serve a route as the registry has it.
 type RouteFault struct {
 	// Balancer is empty for an invalid route.
-	Balancer string `json:"balancer,omitempty"`
+	Balancer reports.BalancerName `json:"balancer,omitzero"`
 	route.Fault
 	// Serves is another target that the load balancer has for the name.
 	Serves route.Target `json:"serves,omitzero"`
@@ -55,7 +56,7 @@ func RouteStates(v *snapshot.Routes) []RouteState {
 }
 
 func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.State) RouteState {
-	s := RouteState{Name: e.Name, Target: e.Target, FromHost: e.FromHost, Balancers: []string{}}
+	s := RouteState{Name: e.Name, Target: e.Target, FromHost: e.FromHost, Balancers: []reports.BalancerName{}}
 	if e.Fault != (route.Fault{}) {
 		s.Problems = []RouteFault{{Fault: e.Fault}}
 	}
@@ -64,9 +65,9 @@ func stateOf(v *snapshot.Routes, e route.Entry, reported []map[route.Name]route.
 	for i, r := range v.Reports {
 		state := reported[i][e.Name]
 		if state.Reason.IsWarning() { // It hides no other problem.
-			s.Problems, state.Fault = append(s.Problems, RouteFault{Balancer: r.Balancer(), Fault: state.Fault}), route.Fault{}
+			s.Problems, state.Fault = append(s.Problems, RouteFault{Balancer: r.BalancerName(), Fault: state.Fault}), route.Fault{}
 		}
-		p := RouteFault{Balancer: r.Balancer(), Fault: cmp.Or(state.Fault, r.Check(e.Route))}
+		p := RouteFault{Balancer: r.BalancerName(), Fault: cmp.Or(state.Fault, r.Check(e.Route))}
 		if r.Error != "" && p.Reason != route.OtherDomain {
 			p.Fault = route.Fault{Reason: route.NotApplied, Detail: r.Error}
 		}

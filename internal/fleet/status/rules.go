@@ -33,7 +33,7 @@ var ruleKinds = []ruleKind{
 	{reports.BackendRules, "choosing backends", false},
 }
 
-const ifIntended = "For an intended difference, see docs/lbsync.md#your-own-rules."
+const ifIntended = "For an intended difference, see docs/tasks.md#your-own-rules."
 
 // A ruleGroup has the load balancers with the same program and the same rules.
 type ruleGroup []snapshot.Balancer

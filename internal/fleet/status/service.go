@@ -114,7 +114,6 @@ func (j serviceJudge) problems() (all []Problem) {
 
 // ofStopped returns a problem that ends when some load balancers are started.
 func (j serviceJudge) ofStopped(severity Health, what string, stopped ...*hoststate.Balancer) Problem {
-	p := Problem{Severity: severity, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}
 	var machines groups[string, string] // by their programs
 	for _, b := range stopped {
 		if b.Kind == "haproxy" || b.Kind == "nginx" {
@@ -126,8 +125,7 @@ func (j serviceJudge) ofStopped(severity Health, what string, stopped ...*hostst
 		const step = `Run "systemctl start %[1]s" on %[2]s. "journalctl -u %[1]s" there says why it has stopped.`
 		steps = append(steps, fmt.Sprintf(step, program, Some(names)))
 	}
-	p.advice = strings.Join(steps, " ")
-	return p
+	return Problem{Severity: severity, Service: j.Prefix, Text: what, Action: cmp.Or(strings.Join(steps, " "), actionStart), Kind: OfBalancer}
 }
 
 // balancerOrigins returns the load balancers of the service as origins.
@@ -141,7 +139,7 @@ func (j serviceJudge) balancerOrigins() (all []origin) {
 // outages says at which load balancers the visitors get no answers, or some of them, and why.
 func (j serviceJudge) outages() (all []Problem) {
 	if j.IsStopped() && !j.status.isHeldElsewhere(j.Service) && !j.isMisnamed() {
-		what := "Requests to " + j.Prefix + " fail: " + noBalancerRuns
+		what := "Requests to " + j.Label() + " fail: " + noBalancerRuns
 		return []Problem{j.ofStopped(Outage, what, slices.Collect(j.Reporting)...).dueTo(j.balancerOrigins()...)}
 	}
 	var failing groups[string, string] // the load balancers, by the reason
@@ -166,14 +164,14 @@ func (j serviceJudge) outages() (all []Problem) {
 		if len(names) < j.Count((*hoststate.Balancer).Runs) {
 			at = " on " + strings.Join(names, ", ")
 		}
-		all = append(all, j.ofFailure(Outage, "Requests to "+j.Prefix+" fail"+at+": "+reason))
+		all = append(all, j.ofFailure(Outage, "Requests to "+j.Label()+" fail"+at+": "+reason))
 	}
 	switch {
 	case all != nil:
 	case harmless != "":
-		all = append(all, j.ofFailure(Degraded, j.Prefix+" has no healthy host; "+harmless))
+		all = append(all, j.ofFailure(Degraded, j.Label()+" has no healthy host; "+harmless))
 	case j.CountVerdicts(traffic.Degraded) > 0:
-		all = append(all, j.ofFailure(Degraded, j.Prefix+": "+j.Traffic().ErrorShare()+" of requests failed in the last minute"))
+		all = append(all, j.ofFailure(Degraded, j.Label()+": "+j.Traffic().ErrorShare()+" of requests failed in the last minute"))
 	}
 	return all
 }
@@ -215,14 +213,14 @@ func countedOutage(b *hoststate.Balancer) string {
 
 // ofFailure returns the problem that requests to the service fail, or would. While some hosts work, those without requests are no cause.
 func (j serviceJudge) ofFailure(severity Health, what string) Problem {
-	p := ofService(j.Service, severity, what, j.action()).withRollback(j.status.rollbackFrom(j.Names()))
-	if j.Healthy(j.now) > 0 {
-		return p.dueTo(origin{servingHosts, j.Prefix})
+	p := ofService(j.Service, severity, what, j.action()).dueTo(origin{lostHosts, j.Prefix})
+	switch {
+	case j.Healthy(j.now) > 0:
+		p = p.dueTo(origin{servingHosts, j.Prefix})
+	case j.Count(hasWorkingHost) == 0: // Otherwise the fault may lie between the hosts and one load balancer.
+		p.Action = cmp.Or(j.repairAdvice(), p.Action)
 	}
-	if j.Count(hasWorkingHost) == 0 { // Otherwise the fault may lie between the hosts and one load balancer.
-		p.advice = j.repairAdvice()
-	}
-	return p.dueTo(origin{lostHosts, j.Prefix})
+	return p.withRollback(j.status.rollbackFrom(j.Names()))
 }
 
 func hasWorkingHost(b *hoststate.Balancer) bool {
@@ -248,7 +246,7 @@ func (j serviceJudge) repairAdvice() string {
 		return undrain
 	}
 	const repair = `Start or repair the application on %s, and watch it with "registry hosts %s". %s`
-	return strings.TrimSpace(fmt.Sprintf(repair, Some(broken), text.ShellWord(j.Prefix), undrain))
+	return strings.TrimSpace(fmt.Sprintf(repair, Some(broken), text.ShellWord(j.Label()), undrain))
 }
 
 // action returns what to do when requests to the service fail.
@@ -257,9 +255,9 @@ func (j serviceJudge) action() string {
 	hint := ""
 	switch {
 	case j.isVacantDefault() && len(j.status.routes.leads) == 0 && len(j.status.snap.Services) > 1:
-		return actionRoute + " Or start hosts of " + j.Prefix + ", which gets the requests without a route."
+		return actionRoute + " Or start hosts of " + j.Label() + ", which gets the requests without a route."
 	case len(j.Entries) == 0:
-		action = `Start the hosts, and check the log of their "registry register".`
+		action = `Start the hosts, and read "journalctl -u rollcall-host" there. A revoked host must join again.`
 		if j.isDefault() && len(j.Hosts) == 0 && len(j.status.routes.leads) > 0 {
 			action += actionUnwanted
 		}
@@ -268,7 +266,7 @@ func (j serviceJudge) action() string {
 		action = `Check the application's log on the hosts in "registry hosts %s".`
 		hint = j.protocolHint()
 	}
-	return fmt.Sprintf(action, text.ShellWord(j.Prefix)) + hint
+	return fmt.Sprintf(action, text.ShellWord(j.Label())) + hint
 }
 
 // syncGrace is how long a load balancer may be out of sync before that is a problem, as it is while it starts.

@@ -329,7 +329,7 @@ func (at stance) isChosen(name setting.Name) bool {
 	return at.Source == setting.FromBalancer && !slices.Contains(stockValues[name], at.Value)
 }
 
-// describeStances returns a text such as "5m on vm6 pools.cfg (lbsync.yaml); 50s on vm7 pools.cfg (balancer)".
+// describeStances returns a text such as "5m on vm6 (lbsync.yaml); 50s on vm7 (balancer)".
 func describeStances(all []stance) string {
 	var holders groups[setting.State, string]
 	for _, at := range all {

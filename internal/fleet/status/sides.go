@@ -3,9 +3,11 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 
+	"rollcall/internal/base/spelling"
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/dirs"
@@ -133,19 +135,64 @@ func (s *Status) SidesOf(r *Route) []Side {
 }
 
 // rollback returns the advice that takes a route's clients away from a service that fails, and a space; empty if no service that works
-// has a share in it. The previous target is untried now, and may be a release that was rolled back, so only an outage is worth the risk.
+// has a share in it, other than a canary. The previous target is untried now, and may be a release that was rolled back, so only an
+// outage is worth the risk.
 func (s *Status) rollback(r *Route) string {
 	works := func(name string) bool {
 		return s.sides[name] != nil && s.sides[name].health == OK && !s.sides[name].hasFailed && s.hostsOf(name).Healthy > 0
 	}
-	to := r.Target.Among(works)
-	if health, _ := s.countedHealth(r); health == Outage || r.Health == Outage {
-		to = cmp.Or(to, s.previous[r.Name].Among(works))
+	previous := s.previous[r.Name]
+	isRefuge := func(name string) bool { return works(name) && !isCanary(name, r.Target, previous) }
+	if r.Target.First != "" && r.Target.Among(works) == r.Target {
+		return ""
 	}
-	if to.First == "" || to == r.Target {
+	to := r.Target.Among(isRefuge)
+	if health, _ := s.countedHealth(r); health == Outage || r.Health == Outage {
+		to = cmp.Or(to, previous.Among(isRefuge))
+	}
+	if to.First == "" {
 		return ""
 	}
 	return fmt.Sprintf(`Roll back with "registry route set %s %s". `, text.ShellWord(string(r.Name)), to)
+}
+
+// isCanary reports whether a service is the side of a split that is being tried out: it has at most half of the clients, and had no more
+// before. Of two equal sides without a known past, neither is.
+func isCanary(service string, target, previous route.Target) bool {
+	share := target.ShareOf(service)
+	if share == 50 && previous.First == "" {
+		return false
+	}
+	return share > 0 && share <= 50 && previous.ShareOf(service) <= share
+}
+
+// An unknownService is one that routes lead to, and that some load balancer lacks.
+type unknownService struct {
+	name       string
+	firstRoute route.Name
+}
+
+// correction returns the advice that replaces a mistyped service in a route, and a space. It is empty if no service with hosts has a
+// similar name.
+func (s *Status) correction(unknown unknownService) string {
+	i := slices.IndexFunc(s.routes.routes, func(r Route) bool { return r.Name == unknown.firstRoute })
+	inUse := slices.DeleteFunc(slices.Sorted(maps.Keys(s.sides)), func(name string) bool { return s.hostsOf(name).All == 0 })
+	if i < 0 || slices.Contains(inUse, unknown.name) {
+		return ""
+	}
+	meant := spelling.Nearest(inUse, unknown.name)
+	target := s.routes.routes[i].Target
+	switch {
+	case meant == "" || meant == target.First || meant == target.Second:
+		return ""
+	case target.First == unknown.name:
+		target.First = meant
+	case target.Second == unknown.name:
+		target.Second = meant
+	default:
+		return ""
+	}
+	return fmt.Sprintf(`If you meant %s, run "registry route set %s %s". `, meant, text.ShellWord(string(unknown.firstRoute)), target)
 }
 
 // rollbackFrom returns that of the first route that has one, and sends clients to a service with one of some names.

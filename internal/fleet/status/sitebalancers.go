@@ -27,8 +27,8 @@ const (
 
 // A SiteBalancer is one load balancer's part of a [Site].
 type SiteBalancer struct {
-	Balancer string  `json:"balancer"`
-	State    Serving `json:"state"`
+	Balancer reports.BalancerName `json:"balancer"`
+	State    Serving              `json:"state"`
 	// Reason says why it does not serve the registry's certificate.
 	Reason string `json:"reason,omitempty"`
 	// Expires is the end of the certificate that it serves; zero for none.
@@ -69,12 +69,12 @@ func (s *Site) addBalancers(v *snapshot.HTTPS, routes *snapshot.Routes) {
 	for _, m := range takers.Silent {
 		s.Balancers = append(s.Balancers, SiteBalancer{Balancer: nameOf(m), State: NotReported, Reason: "it does not report"})
 	}
-	slices.SortStableFunc(s.Balancers, func(a, b SiteBalancer) int { return cmp.Compare(a.Balancer, b.Balancer) })
+	slices.SortStableFunc(s.Balancers, func(a, b SiteBalancer) int { return cmp.Compare(a.Balancer.Full, b.Balancer.Full) })
 }
 
 func (s *Site) atReporting(r https.Report) SiteBalancer {
 	served := r.ServedFor(s.Name)
-	b := SiteBalancer{Balancer: r.Balancer(), IsStopped: r.IsStopped, Served: served, Lines: r.Lines}
+	b := SiteBalancer{Balancer: r.BalancerName(), IsStopped: r.IsStopped, Served: served, Lines: r.Lines}
 	if served.Expires != 0 {
 		b.Expires = time.Unix(served.Expires, 0).UTC()
 	}
@@ -112,6 +112,4 @@ func (s *Site) atOlder(m reports.Member, isStopped, hasScript bool) SiteBalancer
 	return b
 }
 
-func nameOf(m reports.Member) string {
-	return reports.Report{Name: m.Name, Config: m.Config}.Balancer()
-}
+func nameOf(m reports.Member) reports.BalancerName { return reports.HeaderOf(m).BalancerName() }

@@ -24,7 +24,6 @@ type siteFault struct {
 	severity Health
 	// what is a format for the names. The detail follows it.
 	what, detail, action string
-	advice               string // see [Problem.Advice]
 	// cause is equal among the names that one remedy helps, apart from the name itself.
 	cause string
 	// balancers are empty for a fault in the registry.
@@ -64,7 +63,7 @@ func (f *siteFindings) faultsOf(s *Site) (all []siteFault) {
 	}
 	for _, b := range s.Balancers {
 		fault := s.balancerFault(b, f.now)
-		if fault.what == "" || !b.runs() || f.isDown[b.Balancer] {
+		if fault.what == "" || !b.runs() || f.isDown[b.Balancer.Full] {
 			continue
 		}
 		i := slices.IndexFunc(all, func(other siteFault) bool { return other.what == fault.what && other.cause == fault.cause })
@@ -72,7 +71,7 @@ func (f *siteFindings) faultsOf(s *Site) (all []siteFault) {
 			i = len(all)
 			all = append(all, fault)
 		}
-		all[i].balancers = append(all[i].balancers, b.Balancer)
+		all[i].balancers = append(all[i].balancers, b.Balancer.String())
 	}
 	return all
 }
@@ -92,7 +91,7 @@ func (s *Site) registryFault(now time.Time) siteFault {
 		fault.action += ` If the name needs none, repeat its "registry route set" with --https off.`
 		if s.Wanted.IsManaged && s.Cause != "" {
 			const advice = `Fix that cause, then run "registry https renew %s --wait 1m". To serve only HTTP, set the route with --https off.`
-			fault.advice = fmt.Sprintf(advice, text.ShellWord(storedName))
+			fault.action = fmt.Sprintf(advice, text.ShellWord(storedName))
 		}
 	case c == nil:
 	case s.State == SiteExpired && c.Validity().HasEnded(now):
@@ -223,7 +222,6 @@ func (f *siteFindings) problems() (all []Problem) {
 		}
 		first := faults[0]
 		p := Problem{Severity: first.severity, Kind: OfSite, Text: fmt.Sprintf(first.what, Some(names)), Action: first.action}
-		p.advice = first.advice
 		if len(first.balancers) > 0 {
 			p.Text += " on " + Some(first.balancers)
 		}

@@ -69,13 +69,14 @@ func (j *Judge) Status(snap *snapshot.Snapshot, c Cluster) *Status {
 // maxRollbacks is for how many failing routes the previous target is looked up.
 const maxRollbacks = 5
 
-// StatusWithRollbacks is like [Judge.Status], and fills [Cluster.Previous] for the routes that have an outage.
+// StatusWithRollbacks is like [Judge.Status], and fills [Cluster.Previous] for outages, and for splits that are degraded.
 func (j *Judge) StatusWithRollbacks(snap *snapshot.Snapshot, c Cluster, previous func(route.Name) route.Target) *Status {
 	s := j.Status(snap, c)
 	c.Previous = map[route.Name]route.Target{}
 	for i := range s.Routes {
 		r := &s.Routes[i]
-		if r.Health == Outage && !r.IsHealthOfSite && len(c.Previous) < maxRollbacks {
+		needsPast := r.Health == Outage || r.Health == Degraded && r.Target.IsSplit()
+		if needsPast && !r.IsHealthOfSite && len(c.Previous) < maxRollbacks {
 			c.Previous[r.Name] = previous(r.Name)
 		}
 	}

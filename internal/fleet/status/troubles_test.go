@@ -64,7 +64,7 @@ func TestInheritedDrain(t *testing.T) {
 		words   string
 	}{
 		"of the machine":   {"/_drain/a", old, up, false, status.Degraded, "undrain a --all"},
-		"of the entry":     {"/_drain/services/web/a", old, up, false, status.Degraded, "undrain /services/web/a --all"},
+		"of the entry":     {"/_drain/services/web/a", old, up, false, status.Degraded, "undrain web/a --all"},
 		"made in advance":  {"/_drain/a", old, up, true, status.OK, "before the machine joined"},
 		"its own":          {"/_drain/a", drain.Mark{At: now}, up, false, status.OK, ""},
 		"a running deploy": {"/_drain/a", drain.Mark{At: old.At, Turn: now.Add(time.Hour)}, up, false, status.OK, ""},
@@ -114,4 +114,15 @@ func TestRevokedNodeThatRuns(t *testing.T) {
 	wantProblem(t, "its successor", statusOfKeys(t, nil, cluster), status.OK, "")
 	cluster.Nodes[0].Readiness = client.Readiness{Warnings: []string{"ca: soon"}}
 	wantProblem(t, "its CA", statusOfKeys(t, nil, cluster), status.Degraded, "renew-the-ca")
+}
+
+// Starting its lbsync would not help a revoked load balancer.
+func TestRevokedBalancer(t *testing.T) {
+	t.Parallel()
+	silent := snapshot.Balancer{ID: "0a1b", Name: "a", Silent: true, Keys: []string{"/_lbsync/:members/0a1b"}}
+	snap := &snapshot.Snapshot{At: time.Now(), Routes: &snapshot.Routes{}, Balancers: []snapshot.Balancer{silent}}
+	var cluster status.Cluster
+	cluster.Machines = []inventory.MachineState{machineOf(pki.Balancer, "a", "static revoked")}
+	const remedy = `serves It is revoked, and keeps its last hosts. Stop its HAProxy or nginx, then run "registry balancers --forget 0a1b".`
+	wantProblem(t, "revoked", new(status.Judge).Status(snap, cluster), status.Unknown, remedy)
 }

@@ -38,7 +38,7 @@ func (j serviceJudge) unmatched() []Problem {
 	if !j.isVacantDefault() || j.CountVerdicts(traffic.Failing) == 0 {
 		return nil
 	}
-	what := "Requests that match no route fail: they go to " + j.Prefix + ", which has never had a host"
+	what := "Requests that match no route fail: they go to " + j.Label() + ", which has never had a host"
 	return []Problem{ofService(j.Service, Degraded, what, actionRoute+actionUnwanted)}
 }
 

@@ -13,15 +13,16 @@ import (
 
 // An Identity names a load balancer for longer than its reports last.
 type Identity struct {
-	// Name is the one that people know. Label is empty for one that is no member.
-	Name, Label string
+	Name reports.BalancerName
+	// Label is empty for one that is no member.
+	Label string
 	// Prefix is that of a service; empty for the whole load balancer.
 	Prefix string
 }
 
 // IdentityOf returns that of the load balancer whose report has a header.
 func IdentityOf(h reports.Header) Identity {
-	who := Identity{Name: h.Balancer()}
+	who := Identity{Name: h.BalancerName()}
 	if h.Member != "" {
 		who.Label = reports.Member{Name: h.Name, ID: h.Member}.Label()
 	}
@@ -67,10 +68,10 @@ func (a Answer) IsMet() bool { return a.Outcome == Met || a.Outcome == Unrelated
 func (a Answer) IsUnknown() bool { return a.Outcome == Unknown || a.Outcome == Unverifiable }
 
 func (a Answer) String() string {
-	if a.Name == "" {
+	if a.Name.Full == "" {
 		return a.Text
 	}
-	return a.Name + ": " + a.Text
+	return a.Name.String() + ": " + a.Text
 }
 
 // Unanswered is the answer of a load balancer whose report does not name the question yet.
@@ -106,7 +107,7 @@ type Census map[Identity]bool
 func (c Census) Update(ctx context.Context, src snapshot.Source, present map[Identity]bool) (vanished []Answer) {
 	for one := range c {
 		isPresent := slices.ContainsFunc(slices.Collect(maps.Keys(present)), func(other Identity) bool {
-			return one.Prefix == other.Prefix && (one.Label != "" && one.Label == other.Label || one.Label == "" && one.Name == other.Name)
+			return one.Prefix == other.Prefix && (one.Label != "" && one.Label == other.Label || one.Label == "" && one.Name.Full == other.Name.Full)
 		})
 		switch {
 		case isPresent, one.Label != "" && src.HasEnded(ctx, one.Label):
@@ -124,6 +125,8 @@ func (c Census) Update(ctx context.Context, src snapshot.Source, present map[Ide
 			c[one] = true
 		}
 	}
-	slices.SortFunc(vanished, func(a, b Answer) int { return strings.Compare(a.Name+a.Prefix+a.Label, b.Name+b.Prefix+b.Label) })
+	slices.SortFunc(vanished, func(a, b Answer) int {
+		return strings.Compare(a.Name.Full+a.Prefix+a.Label, b.Name.Full+b.Prefix+b.Label)
+	})
 	return vanished
 }

@@ -137,12 +137,12 @@ func (c *Checks) LackAmong(ctx context.Context, s *hoststate.Service, names []st
 		case c.hosts[key].cause == "":
 			awaited++
 		}
-		reason = key + ": " + lack
+		reason = dirs.HostName(key) + ": " + lack
 	}
 	if passed >= needed {
 		return "", nil
 	}
-	return cmp.Or(reason, "too few hosts of "+s.Prefix+" are up"), nil
+	return cmp.Or(reason, "too few hosts of "+dirs.ServiceName(s.Prefix)+" are up"), nil
 }
 
 // ForgetDrained drops what is known about the drained hosts of a service, because they may be getting another release.

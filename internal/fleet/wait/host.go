@@ -14,6 +14,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/healthcheck"
 	"rollcall/internal/model/hoststate"
@@ -121,7 +122,8 @@ func (w *Host) Wait(ctx context.Context, limit time.Duration) error {
 	if isMet || err != nil {
 		return err
 	}
-	return Timeout(w.unknown, w.condition.key, w.condition.wanted(), cmp.Or(w.total, limit), cmp.Or(w.reasons, "no response from the registry"))
+	reasons := cmp.Or(w.reasons, "no response from the registry")
+	return Timeout(w.unknown, dirs.HostName(w.condition.key), w.condition.wanted(), cmp.Or(w.total, limit), reasons)
 }
 
 // WaitOrLast is [Host.Wait] that does not wait for balancers that have no other host. They go on sending it requests until it ends.
@@ -242,7 +244,7 @@ func (w *Host) askHolders(s observation) (answers []Answer) {
 			w.holders[e.Label()] = true
 		}
 		if w.holders[e.Label()] {
-			answers = append(answers, answerOf(Identity{Name: e.Balancer(), Label: e.Label()}, v, v.SafeToStop()))
+			answers = append(answers, answerOf(IdentityOf(reports.HeaderOf(e.Member)), v, v.SafeToStop()))
 		}
 	}
 	return answers

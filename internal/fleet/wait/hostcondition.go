@@ -56,7 +56,7 @@ func (c condition) check(s observation, b *hoststate.Balancer) (Answer, hoststat
 		server, _ := hoststate.Parse(s.Value)      // An invalid value has no loopback.
 		isMet = isMet && server.Loopback.IsValid() // The report may be about a previous value.
 	}
-	a := answerOf(Identity{b.Balancer(), b.Label, b.Prefix}, v, isMet)
+	a := answerOf(Identity{reports.NameOf(&b.Report), b.Label, b.Prefix}, v, isMet)
 	if c.goal.IsDeparture() && v.Reason == hoststate.Serves {
 		a.Text = "still " + a.Text
 	}

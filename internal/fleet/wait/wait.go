@@ -5,6 +5,12 @@
 // A wait ends on evidence from every load balancer, never on silence or elapsed time. Drains and agents' departures carry an id, which
 // lbsync repeats in its report once it has applied them. The command that has made one waits for that id. Other waits for a host write
 // a short-lived key with an id, /_drain/SERVICE/~ID.
+//
+// Limits:
+//
+//   - A caller that may not write that key, such as a host, relies on the latest report at its node, which a partition can make outdated.
+//   - A silent load balancer counts only for the services that it had. One that has never reported to this side of a partition is missed.
+//   - In a pod where lbsync cannot see the load balancer's processes, that load balancer is skipped while its lbsync restarts.
 package wait
 
 import (

@@ -1,7 +1,10 @@
-// Package dirs spells the directories of the registry that Rollcall uses itself. docs/api.md describes their keys.
+// Package dirs spells the directories of the registry that Rollcall uses itself. docs/reference/api.md describes their keys.
 package dirs
 
-import "strings"
+import (
+	"path"
+	"strings"
+)
 
 const (
 	// Services has a directory for each service, on a new HAProxy and in a cluster that machines join.
@@ -47,4 +50,37 @@ const (
 )
 
 // ServiceName returns web for /services/web, and any other prefix as it is.
-func ServiceName(prefix string) string { return strings.TrimPrefix(prefix, Services+"/") }
+func ServiceName(prefix string) string {
+	if path.Dir(prefix) != Services {
+		return prefix
+	}
+	return path.Base(prefix)
+}
+
+// ServiceNames is [ServiceName] for all prefixes that are in use. /services/web stays as it is if another one is at or below /web.
+func ServiceNames(prefixes []string) []string {
+	isTaken := map[string]bool{}
+	for _, prefix := range prefixes {
+		top, _, _ := strings.Cut(strings.TrimPrefix(prefix, "/"), "/")
+		isTaken[top] = true
+	}
+	names := make([]string, len(prefixes))
+	for i, prefix := range prefixes {
+		names[i] = ServiceName(prefix)
+		if isTaken[names[i]] {
+			names[i] = prefix
+		}
+	}
+	return names
+}
+
+// HostName returns web/vm4 for /services/web/vm4, vm4 for /vm4, which stands for a machine, and any other key as it is.
+func HostName(key string) string {
+	switch dir := path.Dir(key); {
+	case dir == "/" && key != "/":
+		return path.Base(key)
+	case path.Dir(dir) == Services:
+		return strings.TrimPrefix(key, Services+"/")
+	}
+	return key
+}

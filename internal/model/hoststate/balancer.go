@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rollcall/internal/base/text"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/reports"
 	"rollcall/internal/model/traffic"
@@ -208,7 +209,7 @@ func (b *Balancer) ofLine(h Host, line reports.Host) (v Verdict) {
 	case string(pool.Up):
 		switch v.Reason = b.inService[line.Addr]; {
 		case !isOwn && h.Successors[line.Addr] != "":
-			return Verdict{Reason: Succeeded, Detail: h.Successors[line.Addr]}
+			return Verdict{Reason: Succeeded, Detail: dirs.HostName(h.Successors[line.Addr])}
 		case isOwn && h.Hash != "" && line.Hash != h.Hash:
 			v.Reason = OlderValue
 		case v.Reason == FailsChecks && b.IsProbed():

@@ -13,7 +13,7 @@ import (
 // that no wait for them reads. So its member record names them. A host that is registered in two services is not among those.
 
 // Balancer returns the name that people know it by.
-func (e Enrolled) Balancer() string { return reports.Report{Name: e.Name, Config: e.Config}.Balancer() }
+func (e Enrolled) Balancer() string { return reports.BlankReport(e.Member).Balancer() }
 
 // HoldsElsewhere returns a prefix under which the load balancer holds the host of an absolute key, although the key is not below it. It is
 // empty for none. The host's name decides only if no address is known.

@@ -64,7 +64,8 @@ func (r *Roster) Complete(prefix string, reporting []Balancer) []Balancer {
 	all := slices.DeleteFunc(slices.Clone(reporting), func(b Balancer) bool { return b.Ended && b.Stopped })
 	for _, e := range r.Silent(all) { // A member may be back before the reports of its end have expired.
 		if e.serves[strings.Trim(prefix, "/")] {
-			b := Balancer{Report: reports.Report{Name: e.Name, Config: e.Config, Prefix: prefix}, blind: Verdict{Reason: Silent, Detail: path.Base(e.Key)}}
+			b := Balancer{Report: reports.BlankReport(e.Member), blind: Verdict{Reason: Silent, Detail: path.Base(e.Key)}}
+			b.Prefix = prefix
 			if e.ID != "" {
 				b.Label = e.Label()
 			}

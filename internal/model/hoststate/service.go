@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/reports"
@@ -12,9 +13,11 @@ import (
 
 // A Service is what the registry has about one. Its hosts are named by their keys below the prefix.
 type Service struct {
-	Prefix  string
-	Entries map[string]Entry
-	Missing map[string]Missing
+	Prefix string
+	// HasShortName is true if its [dirs.ServiceName] is known to mean nothing else.
+	HasShortName bool
+	Entries      map[string]Entry
+	Missing      map[string]Missing
 	// Marks are those of all services and machines. Drained names the hosts that have one of their own.
 	Marks   Marks
 	Drained []string
@@ -33,6 +36,22 @@ type Missing struct {
 
 // Key returns the absolute key of a host.
 func (s *Service) Key(name string) string { return strings.TrimSuffix(s.Prefix, "/") + "/" + name }
+
+// Label returns what messages call the service. Commands take it too.
+func (s *Service) Label() string {
+	if s.HasShortName {
+		return dirs.ServiceName(s.Prefix)
+	}
+	return s.Prefix
+}
+
+// HostLabel is [Service.Label] for a host.
+func (s *Service) HostLabel(name string) string {
+	if s.HasShortName {
+		return dirs.HostName(s.Key(name))
+	}
+	return s.Key(name)
+}
 
 // Name returns the name of the host with an absolute key, and whether that is below the prefix.
 func (s *Service) Name(key string) (name string, isBelow bool) {

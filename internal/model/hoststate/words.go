@@ -5,7 +5,7 @@ import (
 )
 
 // People meet one word for each state of a host: in the commands, on the page and in lbsync's status.
-// docs/status.md explains them.
+// docs/reference/health.md explains them.
 const (
 	// WordUp is for a host in service.
 	WordUp = string(pool.Up)

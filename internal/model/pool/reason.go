@@ -72,7 +72,7 @@ func (r Reason) Help() string {
 	case ReasonJSON:
 		return "write one JSON object, like {\"addr\":\"10.0.1.1\",\"port\":8080}"
 	case ReasonField:
-		return "a field has the wrong type or is out of range; see docs/lbsync-yaml.md#values"
+		return "a field has the wrong type or is out of range; see docs/reference/lbsync-yaml.md#values"
 	case ReasonPort:
 		return "the port must be a number from 1 to 65535, and must match if it is given twice"
 	case ReasonNoPort:

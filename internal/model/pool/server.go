@@ -2,8 +2,10 @@ package pool
 
 import (
 	"encoding/json"
+	"net"
 	"net/netip"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -75,6 +77,17 @@ func (s Server) ListenAddr() netip.AddrPort {
 func (s Server) Name() string {
 	b := s.Addr.Addr().AppendTo(append(make([]byte, 0, 64), "s_"...))
 	return string(strconv.AppendUint(append(b, '_'), uint64(s.Addr.Port()), 10))
+}
+
+// ParseName returns the address in a result of [Server.Name], and whether the name is one.
+func ParseName(name string) (netip.AddrPort, bool) {
+	rest, hasPrefix := strings.CutPrefix(name, "s_")
+	ip, port, _ := strings.Cut(rest, "_")
+	at, err := netip.ParseAddrPort(net.JoinHostPort(ip, port))
+	if !hasPrefix || err != nil || at.Port() == 0 {
+		return netip.AddrPort{}, false
+	}
+	return at, true
 }
 
 // Value is the shortest value of an entry that [ParseValue] reads back into an equal Server, but for its Key.

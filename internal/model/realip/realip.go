@@ -19,7 +19,7 @@ const (
 )
 
 // Manual is the section that messages refer to.
-const Manual = "docs/lbsync.md#the-visitors-address"
+const Manual = "docs/guides/load-balancers.md#the-visitors-address"
 
 const (
 	// maxText leaves room in a join request.

@@ -47,6 +47,8 @@ type Member struct {
 	MoreNewer int      `json:"more_newer,omitempty"`
 	// Ended is true if the balancer has ended in good order. Such a value expires.
 	Ended bool `json:"ended,omitempty"`
+
+	isAlone bool // see [Machines]
 }
 
 // A Change is the latest one of a route, a drain, a setting or a certificate.

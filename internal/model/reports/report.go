@@ -79,6 +79,8 @@ type Report struct {
 	Inherited map[netip.AddrPort]string `json:"-"`
 	// Hosts are those that the balancer serves or is about to remove, in no particular order. They are the last field.
 	Hosts []Host `json:"hosts"`
+
+	isAlone bool // see [Machines]
 }
 
 // maxRejected is how many rejected entries a report names.
@@ -150,13 +152,8 @@ func Parse(text string) (Report, error) {
 	return r, nil
 }
 
-// Balancer is the name that people know the balancer by: that of its lbsync and of its file.
-func (r Report) Balancer() string {
-	if r.Config == "" {
-		return r.Name
-	}
-	return r.Name + " " + filepath.Base(r.Config)
-}
+// Balancer returns the name for people: its lbsync's name, followed by its file unless the machine is known to have no other balancer.
+func (r Report) Balancer() string { return NameOf(&r).String() }
 
 // Serving counts the hosts that get requests from the balancer, and those of them that are not known to fail its checks.
 func (r Report) Serving() (all, working int) {

@@ -26,6 +26,9 @@ func TestParseAbout(t *testing.T) {
 // Equal names the fields one by one, so a new one must be added there.
 func TestEqualSeesEachField(t *testing.T) {
 	for field := range reflect.TypeFor[Report]().Fields() {
+		if !field.IsExported() { // It is no part of what lbsync writes.
+			continue
+		}
 		var r Report
 		switch v := reflect.ValueOf(&r).Elem().FieldByIndex(field.Index); v.Kind() {
 		case reflect.Bool:

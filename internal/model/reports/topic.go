@@ -58,23 +58,30 @@ type Header struct {
 	Config string `json:"config,omitempty"`
 	// Member is the load balancer's ID; empty until it is enrolled.
 	Member string `json:"member,omitempty"`
+
+	isAlone bool // see [Machines]
 }
 
 // A TopicReport is a report that embeds a [Header].
 type TopicReport interface{ Head() Header }
 
 // HeaderOf returns the header of a member's reports, without their kind.
-func HeaderOf(m Member) Header { return Header{Name: m.Name, Config: m.Config, Member: m.ID} }
+func HeaderOf(m Member) Header {
+	return Header{Name: m.Name, Config: m.Config, Member: m.ID, isAlone: m.isAlone}
+}
 
 // Head returns the header itself.
 func (h Header) Head() Header { return h }
 
 // Balancer returns the name that people know the load balancer by.
-func (h Header) Balancer() string {
+func (h Header) Balancer() string { return h.BalancerName().String() }
+
+// BalancerName is [Header.Balancer] for a value that is also printed as JSON.
+func (h Header) BalancerName() BalancerName {
 	if h.Kind == KindFeed {
-		return h.Name + " feed"
+		return BalancerName{Full: h.Name + " feed"}
 	}
-	return Report{Name: h.Name, Config: h.Config}.Balancer()
+	return newBalancerName(h.Name, h.Config, h.isAlone)
 }
 
 // IsFrom reports whether a member has written the report.
@@ -94,6 +101,7 @@ type Roll[R TopicReport] struct {
 
 // NewRoll takes over both slices.
 func NewRoll[R TopicReport](t *Topic, all []R, members []Member) Roll[R] {
+	shortenRoll(all, members)
 	roll := Roll[R]{Reports: all, Members: members}
 	for _, m := range members {
 		isOwn := func(r R) bool { return r.Head().IsFrom(m) }

@@ -7,6 +7,7 @@ import (
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/https"
+	"rollcall/internal/model/reports"
 )
 
 // A goal is what a wait wants for one name. By default, all load balancers serve a valid certificate.
@@ -71,7 +72,7 @@ func (v view) judgeOrder(s status.Site) (findings []finding) {
 	}
 	for _, b := range s.Balancers {
 		if b.State == status.FailsToServe || b.State == status.NotReported {
-			findings = append(findings, finding{first.outcome, b.Balancer + ": " + reasonOf(b)})
+			findings = append(findings, finding{first.outcome, b.Balancer.String() + ": " + reasonOf(b)})
 		}
 	}
 	return findings
@@ -110,11 +111,11 @@ func (v view) judgeBalancer(g goal, s status.Site, b status.SiteBalancer) findin
 	case b.State == status.FailsToServe && len(b.Lines) > 0:
 		f.outcome = wait.Refused
 	}
-	f.text = b.Balancer + ": " + f.text
+	f.text = b.Balancer.String() + ": " + f.text
 	return f
 }
 
-func (v view) silence(balancer string) string {
+func (v view) silence(balancer reports.BalancerName) string {
 	for _, m := range v.Silent {
 		if answer := wait.Silent(m); answer.Name == balancer {
 			return answer.Text
@@ -167,9 +168,9 @@ func (v view) judgeRemoval(name https.Name) (findings []finding) {
 	}
 	for _, b := range v.balancers() {
 		if b.isSilent {
-			findings = append(findings, finding{wait.Unknown, b.Name + ": " + b.Error})
+			findings = append(findings, finding{wait.Unknown, b.Name.String() + ": " + b.Error})
 		} else if b.usesScript {
-			findings = append(findings, finding{warning, b.Name + ": " + b.Error})
+			findings = append(findings, finding{warning, b.Name.String() + ": " + b.Error})
 		}
 	}
 	return findings

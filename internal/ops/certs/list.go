@@ -37,8 +37,8 @@ type Site struct {
 
 // A Balancer has what a load balancer says about all names.
 type Balancer struct {
-	Name     string `json:"name"`
-	IsExempt bool   `json:"exempt,omitempty"`
+	Name     reports.BalancerName `json:"name"`
+	IsExempt bool                 `json:"exempt,omitempty"`
 	// Error says why it may serve no HTTPS, and Lines are what its configuration lacks.
 	Error string   `json:"error,omitempty"`
 	Lines []string `json:"lines,omitempty"`
@@ -74,7 +74,7 @@ func (v view) listed(s status.Site) Site {
 func (v view) balancers() []Balancer {
 	all := []Balancer{}
 	for _, r := range v.Reports {
-		all = append(all, Balancer{Name: r.Balancer(), IsExempt: r.IsExempt, Error: r.Error, Lines: r.Lines})
+		all = append(all, Balancer{Name: r.BalancerName(), IsExempt: r.IsExempt, Error: r.Error, Lines: r.Lines})
 	}
 	for _, m := range v.Older {
 		switch name := wait.Silent(m).Name; {
@@ -164,26 +164,27 @@ func (s Site) notes(balancers []Balancer) []string {
 		isGeneral := slices.ContainsFunc(balancers, func(other Balancer) bool { return other.Name == b.Balancer && other.Error == b.Reason })
 		switch {
 		case b.Served.IsUntrusted:
-			notes = append(notes, b.Balancer+": "+isUntrusted)
+			notes = append(notes, b.Balancer.String()+" serves it, but "+isUntrusted)
 		case b.IsStopped && b.State == status.Serves:
-			notes = append(notes, b.Balancer+": is stopped")
+			notes = append(notes, b.Balancer.String()+" is stopped")
 		case b.State == status.TooOldToServe && s.Wanted.Certificate == nil, b.State == status.NotReported, b.State == status.NothingToServe:
 		case b.Reason != "" && !isGeneral:
-			notes = append(notes, b.Balancer+": "+b.Reason)
+			notes = append(notes, b.Balancer.String()+" has a problem: "+b.Reason)
 		}
 	}
 	return notes
 }
 
+// notes put a space after the name, as [Site.notes] does, because rollcall-https finds its load balancer's lines by that.
 func (b Balancer) notes() (notes []string) {
 	if b.IsExempt {
-		notes = append(notes, b.Name+": is not expected to serve HTTPS")
+		notes = append(notes, b.Name.String()+" is not expected to serve HTTPS")
 	}
 	if b.Error != "" {
-		notes = append(notes, b.Name+": "+b.Error)
+		notes = append(notes, b.Name.String()+" has a problem: "+b.Error)
 	}
 	if len(b.Lines) > 0 {
-		notes = append(notes, b.Name+": its configuration lacks these lines:")
+		notes = append(notes, b.Name.String()+" lacks these lines in its configuration:")
 	}
 	for _, line := range b.Lines {
 		notes = append(notes, "    "+line)

@@ -29,7 +29,7 @@ func TestEnable(t *testing.T) {
 		exempt := https.Report{Header: reports.Header{Name: "lb1", Config: "/lb.cfg", Member: "lb1"}, IsExempt: true, AwaitsOptIn: true}
 		c.set(reports.HTTPS.Key(root, exempt.Header), exempt.Text())
 		time.AfterFunc(10*time.Second, func() { c.report(https.Served{}) })
-		c.run("enable --wait "+caURL, 0, "lb1 lb.cfg: is ready")
+		c.run("enable --wait "+caURL, 0, "lb1: is ready")
 	})
 	inCluster(t, "disable neither begins nor ends the opt-in", func(c *cluster) {
 		c.set(https.CAKey, caURL)
@@ -49,8 +49,8 @@ func TestEnable(t *testing.T) {
 		c.wantWritten("")
 		c.isOlder = false
 		c.join("lb2", false)
-		c.run("enable "+caURL, 0, "lb2 lb.cfg: its lbsync is too old")
-		c.run("enable --wait", 5, "lb2 lb.cfg: its lbsync is too old")
+		c.run("enable "+caURL, 0, "lb2: its lbsync is too old")
+		c.run("enable --wait", 5, "lb2: its lbsync is too old")
 	})
 	inCluster(t, "a previous CA's certificate ends no wait", func(c *cluster) {
 		c.addRoute()
@@ -225,6 +225,6 @@ func TestEnableMissesAVanishedBalancer(t *testing.T) {
 			_, err := c.Client.Delete(c.Context(), reports.MemberDir(root)+"/lb2.lb2", client.DeleteOptions{})
 			c.check(err)
 		})
-		c.run("enable "+caURL+" --wait", 7, "lb2 lb.cfg: it vanished")
+		c.run("enable "+caURL+" --wait", 7, "lb2: it vanished")
 	})
 }

@@ -80,7 +80,7 @@ func TestRouteMode(t *testing.T) {
 		c.issue(https.ScriptKey)
 		out := c.run("route shop.example.com blue --wait", 0, "") + c.run("route new.example.com blue --wait", 0, "")
 		out += c.run("unroute shop.example.com", 0, "")
-		if out != strings.Repeat("lb1 lb.cfg: serves blue\n", 2) {
+		if out != strings.Repeat("lb1: serves blue\n", 2) {
 			c.Errorf("got:\n%s", out)
 		}
 	})

@@ -107,7 +107,7 @@ func (v view) tallyOfBalancers() (tally wait.Tally, achieved []string) {
 		case b.IsExempt:
 			achieved = append(achieved, b.notes()...)
 		case b.Error == "":
-			achieved = append(achieved, b.Name+": is ready for certificates")
+			achieved = append(achieved, b.Name.String()+": is ready for certificates")
 		case b.usesScript:
 			achieved = append(achieved, "Warning:  "+a.String())
 		case b.isSilent:

@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/ops/machines"
@@ -134,7 +135,7 @@ func (o *Operator) warnIfLast(ctx context.Context, targets []target) {
 			return
 		}
 		for _, prefix := range impact.Emptied {
-			o.warnf("%s", Warning(prefix))
+			o.warnf("%s", Warning(dirs.ServiceName(prefix)))
 		}
 	}
 }
@@ -165,11 +166,15 @@ func (o *Operator) checkRegistered(ctx context.Context, t target, waits bool) er
 	if found {
 		return nil
 	}
-	if _, drained, _ := drain.Get(ctx, o.Client, string(t)); waits && !drained {
+	_, drained, _ := drain.Get(ctx, o.Client, string(t))
+	if waits && !drained {
+		o.warnIfService(ctx, t)
 		return fmt.Errorf("nothing is registered %s; if the name is right, drain it without --wait first", where)
 	}
 	if o.refusal(ctx, t) == nil {
 		o.warnf("nothing is registered %s now; a host that registers there will be drained", where)
+		o.warnIfService(ctx, t)
+		o.adviseUndo(t)
 	}
 	return nil
 }

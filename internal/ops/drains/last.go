@@ -57,6 +57,6 @@ func (impact *Impact) add(s *snapshot.Service, leaving []string, snap *snapshot.
 }
 
 // Warning returns what an operator is told about a service in Emptied.
-func Warning(prefix string) string {
-	return prefix + " has no other host: requests to it will now fail"
+func Warning(service string) string {
+	return service + " has no other host: requests to it will now fail"
 }

@@ -21,6 +21,9 @@ import (
 // A target is what one mark drains: the key of an entry, or a machine's id after a slash.
 type target string
 
+// String returns its name in a sentence. A command needs [snapshot.Source.HostLabel].
+func (t target) String() string { return dirs.HostName(string(t)) }
+
 func (t target) isMachine() bool { return path.Dir(string(t)) == "/" }
 
 // targets returns what a name stands for. A key stands for itself. An address stands for the hosts that have it, and for the
@@ -178,6 +181,15 @@ func (o *Operator) marks(ctx context.Context) (map[target]state, error) {
 		all[target(strings.TrimPrefix(f.Key, dirs.Drains))] = parseState(f.Value, o.Client.Now())
 	}
 	return all, err
+}
+
+// hostNames returns the hosts with some keys for a sentence.
+func hostNames(keys []string) string {
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = dirs.HostName(key)
+	}
+	return strings.Join(names, ", ")
 }
 
 // machineOf returns the machine that an entry is for.

@@ -111,7 +111,7 @@ func (t *turn) awaitTurn(ctx context.Context) (err error) {
 		case !notYet && !wait.IsTransient(err):
 			return err
 		case isLast || time.Since(deadline) > claimTTL/2:
-			return fmt.Errorf("%s was not drained within %v: %w", strings.Join(t.keys, ", "), t.opts.Wait, err)
+			return fmt.Errorf("%s was not drained within %v: %w", hostNames(t.keys), t.opts.Wait, err)
 		case !said[err.Error()]:
 			said[err.Error()] = true
 			fmt.Fprintf(t.Progress, "waiting: %v\n", err)
@@ -264,7 +264,7 @@ func (t *turn) lackAt(ctx context.Context, s *snapshot.Service, b *hoststate.Bal
 		slices.Sort(healthy)
 		unproven := healthy[slices.IndexFunc(healthy, b.IsUnproven)]
 		return "", notYetf("%s has seen too few good answers from %s, so it does not count for --min-healthy yet; %s",
-			b.Balancer(), s.Key(unproven), unprovenHint(b, unproven))
+			b.Balancer(), dirs.HostName(s.Key(unproven)), unprovenHint(b, unproven))
 	}
 	if time.Now().Before(t.probationEnd) {
 		hosts = slices.DeleteFunc(hosts, b.IsOnProbation)
@@ -301,9 +301,10 @@ func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) er
 		switch {
 		case loses && left < b.MustKeep(leaving, t.opts.MinHealthy):
 			return notYetf("%s would keep %s of %s, and --min-healthy is %d%s",
-				b.Balancer(), text.Count(left, "healthy host"), b.Prefix, t.opts.MinHealthy, outlierHint(s, b, leaving)+outageHint(b))
+				b.Balancer(), text.Count(left, "healthy host"), dirs.ServiceName(b.Prefix), t.opts.MinHealthy,
+				outlierHint(s, b, leaving)+outageHint(b))
 		case hasOtherClaim(b, s.Marks, claim):
-			return notYetf("another drain of %s is in progress", b.Prefix)
+			return notYetf("another drain of %s is in progress", dirs.ServiceName(b.Prefix))
 		case claim != "" && !loses && isListed && t.mayLag(b, s.Marks):
 			return notYetf("%s reports a drain that has not replicated to this node yet", b.Balancer())
 		}
@@ -315,7 +316,7 @@ func (t *turn) checkService(s *snapshot.Service, claim string, now time.Time) er
 func outlierHint(s *snapshot.Service, b *hoststate.Balancer, leaving []string) string {
 	for _, h := range s.Hosts {
 		if b.IsOutlier(h.Name) && !slices.Contains(leaving, h.Name) {
-			return "; " + s.Key(h.Name) + ` does not count while its weight is lowered, see "registry status"`
+			return "; " + dirs.HostName(s.Key(h.Name)) + ` does not count while its weight is lowered, see "registry status"`
 		}
 	}
 	return ""

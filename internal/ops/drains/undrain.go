@@ -154,7 +154,7 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 			return nil, err
 		}
 		if !found {
-			o.warnf("nothing is registered at %s now", t)
+			o.warnf("nothing is registered at %s now", string(t))
 		} else if server, err := hoststate.Parse(value); err == nil && server.State != pool.Up && opts.Wait == 0 { // A wait reports it if it lasts.
 			o.warnf("its own entry still has state %s", server.State)
 		}
@@ -225,7 +225,8 @@ func (o *Operator) keptOut(ctx context.Context, key string) string {
 	value, _, _ := o.readEntry(ctx, key) // An error comes again in the wait.
 	for _, t := range []target{target(key), machineOf(key, value)} {
 		if s, _, _ := read(ctx, o.Client, string(t)); len(s.all()) > 0 {
-			return fmt.Sprintf(`%s stays out of service: %s is %s; to end that drain, run "registry undrain %[2]s"`, key, t, describe(s.all()))
+			const why = `%s stays out of service: %s is %s; to end that drain, run "registry undrain %s"`
+			return fmt.Sprintf(why, target(key), t, describe(s.all()), text.ShellWord(o.HostLabel(ctx, string(t))))
 		}
 	}
 	return ""

@@ -138,7 +138,7 @@ func TestDeadline(t *testing.T) {
 		s.balancer.AwaitServing(t, id)
 		s.balancer.Busy.Store(true)
 		users, err := s.drain(500 * time.Millisecond)
-		if err != nil || !strings.Contains(users, "lb1 lb.cfg: still 1 session") || s.mark().Users != users || s.has("/frontends/"+id) {
+		if err != nil || !strings.Contains(users, "lb1: still 1 session") || s.mark().Users != users || s.has("/frontends/"+id) {
 			t.Errorf("%q, %v, %+v", users, err, s.mark())
 		}
 	})
@@ -243,7 +243,8 @@ func TestAwaitServed(t *testing.T) {
 		}
 		s.balancer.Stuck.Store(true)
 		s.set("/frontends/"+id, "10.0.0.1:80")
-		if problem, err := s.AwaitServed(t.Context(), id, 300*time.Millisecond); err != nil || !strings.Contains(problem, "lb1 lb.cfg: does not have it") {
+		problem, err := s.AwaitServed(t.Context(), id, 300*time.Millisecond)
+		if err != nil || !strings.Contains(problem, "lb1: does not have it") {
 			t.Errorf("not served: %q, %v", problem, err)
 		}
 		time.AfterFunc(100*time.Millisecond, func() { s.balancer.Stuck.Store(false) })

@@ -10,6 +10,7 @@ import (
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/registry/client"
 )
 
@@ -40,7 +41,7 @@ func (m *Machines) findUnregistered(ctx context.Context, id string, mark drain.M
 func (m *Machines) askBalancers(ctx context.Context, id string, mark drain.Mark) (unconfirmed string, err error) {
 	seen := map[wait.Identity]bool{}
 	keys, err := m.freeKeys(ctx, id, func(b *hoststate.Balancer) bool {
-		who := wait.Identity{Name: b.Balancer(), Label: b.Label}
+		who := wait.Identity{Name: reports.NameOf(&b.Report), Label: b.Label}
 		isFirst := !seen[who]
 		seen[who] = true
 		return isFirst

@@ -37,7 +37,7 @@ func (s *site) wantSet(args, refusal string) {
 func TestWhichRoutesAreWritten(t *testing.T) {
 	t.Parallel()
 	const (
-		outage    = "requests that blue serves now would get 503 on lb1 lb.cfg"
+		outage    = "requests that blue serves now would get 503 on lb1"
 		unhealthy = "service green has no healthy host"
 	)
 	dead := lb1.green(route.Unready)
@@ -99,7 +99,7 @@ func TestWhichRoutesAreWritten(t *testing.T) {
 // Before each row, blue and green have half of the clients each.
 func TestFailingServiceGetsNoMoreClients(t *testing.T) {
 	t.Parallel()
-	const failing = "most requests to service green fail or hang on lb1 lb.cfg"
+	const failing = "most requests to service green fail or hang on lb1"
 	for _, tt := range []struct {
 		when         string
 		lb           balancer
@@ -188,7 +188,7 @@ func TestWaitAsksTheAgentForANewCheck(t *testing.T) {
 		text                string
 	}{
 		{"the check passes", "green", "--wait", passes, succeeds, "serves green"},
-		{"the check fails", "green", "--wait", gets500, refuses, host + ": its health check fails (500)"},
+		{"the check fails", "green", "--wait", gets500, refuses, "green/one: its health check fails (500)"},
 		{"force writes the route, but confirms nothing", "green", "--wait --force", gets500, fails, "its health check fails"},
 		{"the side has no share", "blue=100 green=0", "--wait", gets500, succeeds, ""},
 		{"without a wait", "green", "", gets500, succeeds, ""},
@@ -229,7 +229,7 @@ func TestWaitAsksTheAgentForANewCheck(t *testing.T) {
 func TestWaitWithoutAnEntryThatIsUp(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ when, name, serving, refusal string }{
-		{"the report is outdated", "a.test", "one", "too few hosts of /services/green are up"},
+		{"the report is outdated", "a.test", "one", "too few hosts of green are up"},
 		{"a held host or one of a second site serves", "a.test", "other", written},
 		{"an ACME client listens later", "a.test/.well-known/acme-challenge", "one", written},
 	} {

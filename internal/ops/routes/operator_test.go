@@ -148,10 +148,10 @@ func TestWarningsWithoutAWait(t *testing.T) {
 		prepare func(*site)
 		warning string
 	}{
-		{"it lacks the service", func(s *site) { s.publish(lb1.withoutGreen()) }, "Warning:  lb1 lb.cfg: the load balancer has no HTTP"},
-		{"it is silent", func(s *site) { s.publish(lb1.silent()) }, "Warning:  lb1 lb.cfg: its lbsync is not reporting"},
+		{"it lacks the service", func(s *site) { s.publish(lb1.withoutGreen()) }, "Warning:  lb1: the load balancer has no HTTP"},
+		{"it is silent", func(s *site) { s.publish(lb1.silent()) }, "Warning:  lb1: its lbsync is not reporting"},
 		{"it has other domains", func(s *site) { s.publish(lb1.allowing("b.test", "*")) }, ""},
-		{"it has the service without routes", unrouted("green"), "Note:  routes are off on lb1 lb.cfg"},
+		{"it has the service without routes", unrouted("green"), "Note:  routes are off on lb1"},
 		{"it has another service without routes", unrouted("db"), ""},
 	} {
 		inSite(t, tt.when, func(s *site) {

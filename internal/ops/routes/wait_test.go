@@ -45,12 +45,12 @@ func TestWhichAnswersConfirmARoute(t *testing.T) {
 		isEarly bool
 		text    string
 	}{
-		{"it serves", lb1, "green", "", succeeds, early, "lb1 lb.cfg: serves green"},
+		{"it serves", lb1, "green", "", succeeds, early, "lb1: serves green"},
 		{"it is a feed", lb1.feed(), "green", "", succeeds, early, "lb1 feed: offers green"},
-		{"it is stopped", lb1.stopped(), "green", route.NoHealthyHost, succeeds, early, "lb1 lb.cfg: is stopped"},
+		{"it is stopped", lb1.stopped(), "green", route.NoHealthyHost, succeeds, early, "lb1: is stopped"},
 		{"it has other domains", lb1.allowing("b.test", "*"), "", route.OtherDomain, succeeds, early, "does not serve this domain"},
 		{"it has other services", lb1.allowing("*", "web"), "", route.ServiceDenied, succeeds, early, "does not publish this route"},
-		{"an unsafe rule", lb1.reporting("green", route.UnsafeRule), "green", "", succeeds, early, "Warning:  lb1 lb.cfg: a request can"},
+		{"an unsafe rule", lb1.reporting("green", route.UnsafeRule), "green", "", succeeds, early, "Warning:  lb1: a request can"},
 
 		{"the previous target", lb1, "blue", "", fails, late, "still has blue\nTo undo: registry route set a.test blue"},
 		{"no route", lb1, "", "", fails, late, "still has no route"},
@@ -87,7 +87,7 @@ func TestEventsDuringAWait(t *testing.T) {
 		isEarly bool
 		text    string
 	}{
-		{"lb1 does not answer", func(*site) {}, fails, late, "lb1 lb.cfg: its lbsync has not confirmed"},
+		{"lb1 does not answer", func(*site) {}, fails, late, "lb1: its lbsync has not confirmed"},
 		{"lb1 has an error", func(s *site) { s.publish(lb1.failing("disk full")) }, fails, late, "failed to apply routes: disk full"},
 		{"lb1 answers another wait", func(s *site) {
 			b := lb1
@@ -100,12 +100,12 @@ func TestEventsDuringAWait(t *testing.T) {
 			time.Sleep(time.Second / 2)
 			s.answer(lb1.green(route.Unchecked), "", route.ServiceDenied)
 			s.answer(lb1, "green", "")
-		}, succeeds, early, "lb1 lb.cfg: serves green"},
+		}, succeeds, early, "lb1: serves green"},
 		{"the question is lost", func(s *site) {
 			s.remove(route.Name("a.test").QuestionKey(s.question()))
 			time.Sleep(wait.RenewPeriod)
 			s.answer(lb1, "green", "")
-		}, succeeds, early, "lb1 lb.cfg: serves green"},
+		}, succeeds, early, "lb1: serves green"},
 
 		{"lb1 falls silent", func(s *site) { s.remove(reports.Routes.Key(root, lb1.Header)) }, unknown, late, "--forget lb1.00000001"},
 		{"lb1 falls silent, and lb2 goes back", func(s *site) {
@@ -115,13 +115,13 @@ func TestEventsDuringAWait(t *testing.T) {
 		{"the registry loses lb1", func(s *site) {
 			s.remove(reports.Routes.Key(root, lb1.Header))
 			s.remove(lb1.member().Key(root))
-		}, unknown, late, "lb1 lb.cfg: it vanished"},
+		}, unknown, late, "lb1: it vanished"},
 		{"lb1 is forgotten", func(s *site) {
 			m := lb1.member()
 			m.Ended = true
 			s.set(m.Key(root), m.Text())
-		}, succeeds, early, "lb2 lb.cfg: serves green"},
-		{"lb1 turns routes off", func(s *site) { s.turnRoutesOff(lb1) }, succeeds, early, "lb2 lb.cfg: serves green"},
+		}, succeeds, early, "lb2: serves green"},
+		{"lb1 turns routes off", func(s *site) { s.turnRoutesOff(lb1) }, succeeds, early, "lb2: serves green"},
 		{"all turn routes off", func(s *site) { s.turnRoutesOff(lb2, lb1) }, fails, late, "no load balancer takes routes"},
 		{"all drop the domain", func(s *site) {
 			s.answer(lb2.allowing("b.test", "*"), "", route.OtherDomain)
@@ -164,7 +164,7 @@ func TestWaitForARemoval(t *testing.T) {
 		isEarly bool
 		text    string
 	}{
-		{"lb1 confirms", func(s *site) { s.answer(lb1, "", "") }, succeeds, early, "lb1 lb.cfg: has removed the route"},
+		{"lb1 confirms", func(s *site) { s.answer(lb1, "", "") }, succeeds, early, "lb1: has removed the route"},
 		{"a feed confirms", func(s *site) { s.answer(lb1.feed(), "", "") }, succeeds, early, "no longer offers the route"},
 		{"lb1 keeps it", func(s *site) { s.answer(lb1, "blue", "") }, fails, late, "is not removed everywhere"},
 		{"an old worker keeps it", func(s *site) { s.answer(lb1, "", route.OldWorkers) }, fails, late, "an old worker"},

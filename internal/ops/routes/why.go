@@ -55,13 +55,13 @@ type Explanation struct {
 
 // A Silence names a load balancer that does not report, and the ID to forget it by.
 type Silence struct {
-	Balancer string `json:"balancer"`
-	ID       string `json:"id"`
+	Balancer reports.BalancerName `json:"balancer"`
+	ID       string               `json:"id"`
 }
 
 // A Decision is what some load balancers do with a request.
 type Decision struct {
-	Balancers []string `json:"balancers"`
+	Balancers []reports.BalancerName `json:"balancers"`
 	// Route is the one that matches. Without one, the operator's own configuration decides.
 	Route    route.Name   `json:"route,omitempty"`
 	Target   route.Target `json:"target,omitzero"`
@@ -110,7 +110,7 @@ func Explain(ctx context.Context, src snapshot.Source, req Request) (Explanation
 	domain, _, _ := strings.Cut(req.Host, ":")
 	e := Explanation{Request: req, Decisions: []Decision{}, HTTPS: certs.Find(ctx, src, domain)}
 	for _, b := range v.Reports {
-		e.add(b.Balancer(), decide(b, v.Entries, req, pools))
+		e.add(b.BalancerName(), decide(b, v.Entries, req, pools))
 	}
 	for _, m := range v.Silent {
 		e.Silent = append(e.Silent, Silence{wait.Silent(m).Name, m.Label()})
@@ -118,7 +118,7 @@ func Explain(ctx context.Context, src snapshot.Source, req Request) (Explanation
 	return e, nil
 }
 
-func (e *Explanation) add(balancer string, d Decision) {
+func (e *Explanation) add(balancer reports.BalancerName, d Decision) {
 	i := slices.IndexFunc(e.Decisions, func(other Decision) bool {
 		other.Balancers = nil
 		return reflect.DeepEqual(other, d)

@@ -6,6 +6,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 )
 
@@ -20,7 +21,7 @@ func (e Explanation) String() string {
 		lines, matches = append(lines, d.lines()...), matches || d.Route != ""
 	}
 	for _, s := range e.Silent {
-		lines = append(lines, s.Balancer+": unknown: "+hoststate.Verdict{Reason: hoststate.Silent, Detail: s.ID}.String())
+		lines = append(lines, s.Balancer.String()+": unknown: "+hoststate.Verdict{Reason: hoststate.Silent, Detail: s.ID}.String())
 	}
 	switch {
 	case len(lines) == 0:
@@ -38,7 +39,7 @@ func (e Explanation) String() string {
 }
 
 func (d Decision) lines() []string {
-	lines := []string{strings.Join(d.Balancers, ", ") + ": " + d.summary()}
+	lines := []string{reports.JoinNames(d.Balancers) + ": " + d.summary()}
 	for _, to := range d.Services {
 		lines = append(lines, to.lines()...)
 	}

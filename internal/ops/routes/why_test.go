@@ -48,8 +48,8 @@ func TestWhereARequestGoes(t *testing.T) {
 	}{
 		{"routes are off", nil, green, "No load balancer takes routes"},
 		{"no route", balancers{lb1}, nil, "no route matches; the load balancer's own configuration decides"},
-		{"all do the same", balancers{lb1, lb2}, nested, "lb1 lb.cfg, lb2 lb.cfg: route a.test/api -> green\n"},
-		{"they differ", balancers{lb1, lb2.allowing("*", "blue")}, nested, "\nlb2 lb.cfg: route a.test -> blue\n"},
+		{"all do the same", balancers{lb1, lb2}, nested, "lb1, lb2: route a.test/api -> green\n"},
+		{"they differ", balancers{lb1, lb2.allowing("*", "blue")}, nested, "\nlb2: route a.test -> blue\n"},
 		{"a host's route", balancers{lb1}, keys{"from_hosts/a.test": "green"}, "green, created by a host"},
 		{"a split", balancers{lb1}, split, "blue gets 90% of the clients\n  green gets 10% of the clients"},
 
@@ -65,9 +65,9 @@ func TestWhereARequestGoes(t *testing.T) {
 		{"the change waits", balancers{lb1.withoutGreen().reporting("blue", route.UnknownService)}, green, "this is the previous target"},
 		{"an own rule wins", balancers{lb1.reporting("green", route.Shadowed)}, green, "\n  the load balancer's own configuration takes"},
 
-		{"silent", balancers{lb1.silent()}, green, "lb1 lb.cfg: unknown: its lbsync is not reporting"},
+		{"silent", balancers{lb1.silent()}, green, "lb1: unknown: its lbsync is not reporting"},
 		{"stopped", balancers{dead.stopped()}, green, "green gets 100% of the clients\n  the load balancer is stopped"},
-		{"stopped is no 503", balancers{dead.stopped()}, green, "lb1 lb.cfg: route a.test"},
+		{"stopped is no 503", balancers{dead.stopped()}, green, "lb1: route a.test"},
 		{"an error", balancers{lb1.failing("disk full")}, green, "earlier routes may still apply"},
 		{"a feed", balancers{lb1.feed()}, green, "its readers cannot be seen"},
 	} {

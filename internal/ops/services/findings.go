@@ -22,7 +22,7 @@ func (all *findings) add(subject, text string) {
 	(*all)[i].subjects = append((*all)[i].subjects, subject)
 }
 
-// lines has each text once, as in "vm6 pools.cfg, vm7 pools.cfg: is stopped".
+// lines has each text once, as in "vm6, vm7: is stopped".
 func (all *findings) lines() []string {
 	var lines []string
 	for _, f := range *all {

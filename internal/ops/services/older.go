@@ -32,7 +32,7 @@ func (v view) older(service string) []olderBalancer {
 	}
 	for _, b := range v.hostReports {
 		if b.Reports() && !b.Ended {
-			add(wait.IdentityOf(reports.Header{Name: b.Name, Config: b.Config, Member: b.Member}), b.Kind, b.Service == service)
+			add(wait.Identity{Name: reports.NameOf(&b.Report), Label: b.Label}, b.Kind, b.Service == service)
 		}
 	}
 	for _, r := range v.routeReports {

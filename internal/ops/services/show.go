@@ -9,6 +9,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 )
 
@@ -25,8 +26,8 @@ type Summary struct {
 
 // A Balancer is a load balancer that has the service, or may have it.
 type Balancer struct {
-	Name     string         `json:"name"`
-	Settings setting.States `json:"settings,omitempty"`
+	Name     reports.BalancerName `json:"name"`
+	Settings setting.States       `json:"settings,omitempty"`
 	// Note says why its settings are unknown, or may not be in effect.
 	Note string `json:"note,omitempty"`
 }
@@ -45,11 +46,11 @@ func Summarize(ctx context.Context, src snapshot.Source, service string) (Summar
 	}
 	for _, r := range v.Reports {
 		if states := r.StatesOf(service); states != nil {
-			s.Balancers = append(s.Balancers, Balancer{r.Balancer(), states, caveat(r)})
+			s.Balancers = append(s.Balancers, Balancer{r.BalancerName(), states, caveat(r)})
 		} else if r.Omitted > 0 {
-			s.Balancers = append(s.Balancers, Balancer{Name: r.Balancer(), Note: "its report has no room for all services"})
+			s.Balancers = append(s.Balancers, Balancer{Name: r.BalancerName(), Note: "its report has no room for all services"})
 		} else if len(r.Groups) == 0 && caveat(r) != "" {
-			s.Balancers = append(s.Balancers, Balancer{Name: r.Balancer(), Note: caveat(r)})
+			s.Balancers = append(s.Balancers, Balancer{Name: r.BalancerName(), Note: caveat(r)})
 		}
 	}
 	for _, b := range v.older(service) {
@@ -111,7 +112,7 @@ func (s Summary) rows(name setting.Name) [][]string {
 		if balancers[state] == nil {
 			states = append(states, state)
 		}
-		balancers[state] = append(balancers[state], b.Name)
+		balancers[state] = append(balancers[state], b.Name.String())
 	}
 	wanted := expected(setting.State{}, s.Registry[name])
 	if len(states) == 0 || wanted.Value != "" && balancers[wanted] == nil {
@@ -147,7 +148,7 @@ func (s Summary) notes() []string {
 	var found findings
 	for _, b := range s.Balancers {
 		if b.Note != "" {
-			found.add(b.Name, b.Note)
+			found.add(b.Name.String(), b.Note)
 		}
 		ignored := setting.Values{}
 		for _, name := range setting.Names {
@@ -155,13 +156,13 @@ func (s Summary) notes() []string {
 			case state.Ignored != "":
 				ignored[name] = state.Ignored
 			case state.Help != "":
-				found.add(b.Name, fmt.Sprintf("%s: %s", name, state.Help))
+				found.add(b.Name.String(), fmt.Sprintf("%s: %s", name, state.Help))
 			case state.Kept && s.Invalid[name] == "":
-				found.add(b.Name, fmt.Sprintf("keeps %s %s, which the registry has lost; set or unset it", name, state.Value))
+				found.add(b.Name.String(), fmt.Sprintf("keeps %s %s, which the registry has lost; set or unset it", name, state.Value))
 			}
 		}
 		for _, refusal := range refusalsOf(b.Settings, ignored) {
-			found.add(b.Name, refusal)
+			found.add(b.Name.String(), refusal)
 		}
 	}
 	return append(notes, found.lines()...)

@@ -107,7 +107,7 @@ func isSame(a, b wait.Identity) bool {
 	if a.Label != "" && b.Label != "" {
 		return a.Label == b.Label
 	}
-	return a.Name == b.Name
+	return a.Name.Full == b.Name.Full
 }
 
 // silent returns the load balancers that may have a service, and do not report.
@@ -125,7 +125,7 @@ func (v view) silentOlder(service string) []wait.Answer {
 		if b.Reports() || !v.mayBePrefixOf(service, b.Prefix) {
 			continue
 		}
-		who := wait.Identity{Name: b.Balancer(), Label: b.Label}
+		who := wait.Identity{Name: reports.NameOf(&b.Report), Label: b.Label}
 		isListed := slices.ContainsFunc(answers, func(a wait.Answer) bool { return isSame(a.Identity, who) })
 		if !isListed && !v.knowsSettings(who) {
 			answers = append(answers, wait.Answer{Identity: who, Outcome: wait.Unknown, Text: b.Blindness().String()})

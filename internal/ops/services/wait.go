@@ -88,12 +88,12 @@ func explain(unmet []wait.Answer) (reasons string, details []string) {
 	var names []string
 	var causes findings
 	for _, a := range unmet {
-		names = append(names, a.Name)
+		names = append(names, a.Name.String())
 		if len(a.Causes) == 0 {
-			causes.add(a.Name, a.Text)
+			causes.add(a.Name.String(), a.Text)
 		}
 		for _, cause := range a.Causes {
-			causes.add(a.Name, cause)
+			causes.add(a.Name.String(), cause)
 		}
 	}
 	return "check " + strings.Join(names, ", "), causes.lines()

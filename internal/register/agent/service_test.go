@@ -203,7 +203,7 @@ func TestTheEndIsBounded(t *testing.T) {
 			if took := ended().Round(time.Second); took != 30*time.Second || f.value(t) != "" {
 				t.Errorf("%s: the end took %v, the entry is %q", name, took, f.value(t))
 			}
-			if !log.Has("load balancers may still use the service", "lb1 haproxy.cfg") {
+			if !log.Has("load balancers may still use the service", "lb1") {
 				t.Errorf("%s: not logged", name)
 			}
 		})

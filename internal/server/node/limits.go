@@ -13,7 +13,7 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// Limits bounds what clients may make a node hold and serve; docs/limits.md explains them. The zero value has no
+// Limits bounds what clients may make a node hold and serve; docs/reference/limits.md explains them. The zero value has no
 // limits but that of the largest body.
 type Limits struct {
 	// Store are the limits of the entries. A Value of 0 is what the largest body permits.

@@ -38,7 +38,7 @@ func (p *Page) balancerBlock(l *look) block {
 	differs := l.status.DifferingBalancers()
 	for _, b := range l.status.Balancers {
 		states[b.State]++
-		c := chip{Name: l.names.Replace(b.String()), State: b.State, About: b.Kind, Tone: balancerTones[b.State]}
+		c := chip{Name: b.String(), State: b.State, About: b.Kind, Tone: balancerTones[b.State]}
 		if since := p.silentSince(b.Balancer); !since.IsZero() {
 			c.State += " since " + text.Clock(since, l.at)
 		}
@@ -50,7 +50,7 @@ func (p *Page) balancerBlock(l *look) block {
 			c.Tone = toneWarn
 		}
 		if l.summary.isDivided {
-			c.About += " for " + someServices(b.Prefixes)
+			c.About += " for " + status.Some(dirs.ServiceNames(b.Prefixes))
 		}
 		items = append(items, newElement("chip", idOf("balancer "+b.Name+" "+b.Config+" "+b.ID), c))
 	}
@@ -59,36 +59,6 @@ func (p *Page) balancerBlock(l *look) block {
 		items = append(items, newElement("chip", idOf("balancer off "+name), chip{Name: name, State: status.StateOff, Tone: toneIdle}))
 	}
 	return newSection("balancers", title{"Load balancers", text.Counts(states, status.BalancerReporting)}, items)
-}
-
-func someServices(prefixes []string) string {
-	names := make([]string, len(prefixes))
-	for i, prefix := range prefixes {
-		names[i] = dirs.ServiceName(prefix)
-	}
-	return status.Some(names)
-}
-
-// shortNames returns what turns "lb1 pools.cfg" into "lb1" in a text, unless that machine has several files. The status keeps the long
-// names, which are part of its JSON.
-func shortNames(all []status.Balancer) *strings.Replacer {
-	files := map[string]string{}
-	hasSeveral := map[string]bool{}
-	for _, b := range all {
-		if file, isKnown := files[b.Name]; isKnown && file != b.Config {
-			hasSeveral[b.Name] = true
-		}
-		files[b.Name] = b.Config
-	}
-	var pairs []string
-	for _, b := range all {
-		name := b.String() // Replacing it by itself protects it from a name that it ends with.
-		if !hasSeveral[b.Name] {
-			name = b.Name
-		}
-		pairs = append(pairs, b.String(), name)
-	}
-	return strings.NewReplacer(pairs...)
 }
 
 // silentSince returns when a silent load balancer has reported last; zero if it reports, or if the node does not remember.
@@ -116,7 +86,7 @@ func (p *Page) showSilence(w http.ResponseWriter, r *http.Request) {
 	l := p.look()
 	for _, b := range l.status.Balancers {
 		if b.State == status.BalancerSilent && b.Keys[0] == r.FormValue("key") {
-			p.answerPlain(w, r, http.StatusOK, "Load balancer "+l.names.Replace(b.String())+" does not report", execute("balancer-page", b))
+			p.answerPlain(w, r, http.StatusOK, "Load balancer "+b.String()+" does not report", execute("balancer-page", b))
 			return
 		}
 	}

@@ -164,7 +164,7 @@ func (p *Page) planDrainMachine(key registry.Key, mark drain.Mark) (*plan, error
 		var leaving []string
 		for _, h := range s.Hosts {
 			if h.Machine == host.Machine {
-				leaving, change.Says = append(leaving, h.Name), append(change.Says, s.Key(h.Name)+" gets no new requests.")
+				leaving, change.Says = append(leaving, h.Name), append(change.Says, s.HostLabel(h.Name)+" gets no new requests.")
 			}
 		}
 		change.Warnings = append(change.Warnings, warnIfLast(s, leaving...)...)
@@ -195,7 +195,7 @@ func warnIfLast(s *snapshot.Service, leaving ...string) []string {
 	if len(leaving) == 0 || !s.AreLast(leaving, time.Now()) {
 		return nil
 	}
-	return []string{s.Prefix + " has no other healthy host. This change causes an outage."}
+	return []string{s.Label() + " has no other healthy host. This change causes an outage."}
 }
 
 // prospect says when the host of a form gets requests. Only lbsync can tell whether it accepts the value.
@@ -203,7 +203,7 @@ func prospect(s *snapshot.Service, f hostForm) string {
 	const conditions = "if they accept the value and the host passes their health check."
 	switch {
 	case s.Count((*hoststate.Balancer).Reports) == 0:
-		return "No load balancer reports on " + s.Prefix + ", so it is unknown whether the host will get requests."
+		return "No load balancer reports on " + s.Label() + ", so it is unknown whether the host will get requests."
 	case f.Backup:
 		return "Load balancers send it requests when all other hosts are unavailable, " + conditions
 	}

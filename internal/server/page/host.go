@@ -24,6 +24,8 @@ import (
 // A hostView is what a viewer sees of one host.
 type hostView struct {
 	tile
+	// Label is what messages call the host.
+	Label string
 	// MayDrain is true if the rules let the viewer drain and undrain the host.
 	MayDrain bool
 	// MayDrainMachine is true if they let the viewer drain and undrain all hosts of its machine.
@@ -50,7 +52,7 @@ func (v hostView) elements() []element {
 type note struct{ Time, Text, From string }
 
 // notes returns what this node remembers of a host, the latest first, if the viewer may know it.
-func (p *Page) notes(r *http.Request, l *look, path string) []note {
+func (p *Page) notes(r *http.Request, path string) []note {
 	key, err := registry.ParseKey(path)
 	if caller := httpapi.CallerOf(r); err != nil || p.isSecret(key) || caller != nil && caller.MayRead(key, false) != nil {
 		return nil
@@ -58,7 +60,7 @@ func (p *Page) notes(r *http.Request, l *look, path string) []note {
 	var all []note
 	now := time.Now()
 	for _, n := range slices.Backward(p.opts.Notes(key)) {
-		all = append(all, note{text.Clock(n.Time, now), l.names.Replace(n.Text), n.From})
+		all = append(all, note{text.Clock(n.Time, now), n.Text, n.From})
 	}
 	return all
 }
@@ -80,23 +82,26 @@ func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, prob
 		parts = append(parts, template.HTML(e.html)) //nolint:gosec // A template has made it.
 	}
 	answer(w, code, execute("host-page", map[string]any{
-		"Path": view.Path, "Events": "host/events?key=" + url.QueryEscape(view.Path), "Problem": problem, "Parts": parts, "Session": p.session(r),
+		"Label": view.Label, "Events": "host/events?key=" + url.QueryEscape(view.Path), "Problem": problem, "Parts": parts,
+		"Session": p.session(r),
 	}))
 }
 
 // viewHost returns what the sender of a request may see of the host that it names.
 func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	l, key := p.look(), r.FormValue("key")
-	view.Notes = p.notes(r, l, key)
+	view.Notes = p.notes(r, key)
 	view.MayDrain = mayWrite(r, drain.Key(key))
 	s, h := l.host(key)
 	if s == nil {
+		view.Label = key
 		view.tile = tile{Path: key, State: hoststate.WordGone, Tone: toneIdle}
 		return view, len(view.Notes) > 0
 	}
 	entry, hasEntry := s.Entries[h.Name]
 	_, hasMark := s.Marks.Find(key, l.at)
 	view.tile = l.tileOf(l.service(s), h)
+	view.Label = s.HostLabel(h.Name)
 	view.IsLast = s.AreLast([]string{h.Name}, l.at)
 	view.IsWholeMachine = h.IsDrained && !hasMark
 	view.MayDrainMachine = h.Machine != "" && mayWrite(r, drain.Key(h.Machine))

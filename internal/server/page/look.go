@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
@@ -28,7 +27,6 @@ type look struct {
 	next     time.Time // when it is too old
 	snap     *snapshot.Snapshot
 	status   *status.Status
-	names    *strings.Replacer // see [shortNames]
 	summary  summary
 	problems problems
 	services []*service // sorted by prefix
@@ -68,13 +66,12 @@ func (p *Page) newLook(now time.Time) *look {
 	}
 	previous := func(name route.Name) route.Target { return source.PreviousTarget(context.Background(), name) }
 	l.status = p.judge.StatusWithRollbacks(l.snap, p.cluster(notReady), previous)
-	l.names = shortNames(l.status.Balancers)
 	for _, s := range l.status.Services {
 		l.services = append(l.services, newService(s, now))
 	}
 	incidents := l.status.Incidents()
 	l.summary = newSummary(l, incidents, notReady != nil)
-	l.problems = newProblems(incidents, l.names)
+	l.problems = newProblems(incidents)
 	l.balancers = p.balancerBlock(l)
 	l.nodes = p.nodeBlock(l)
 	return l

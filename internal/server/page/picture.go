@@ -8,7 +8,6 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 )
 
@@ -90,7 +89,7 @@ func (p *picture) rows() (rows []*row) {
 		all = wiresOf(p.lanes("", p.limits().names))
 	}
 	for _, s := range p.services {
-		r := &row{name: dirs.ServiceName(s.Prefix), service: s, hosts: s.search(p.query), wires: all[s.Prefix]}
+		r := &row{name: s.Of.Label(), service: s, hosts: s.search(p.query), wires: all[s.Prefix]}
 		switch {
 		case r.hosts != nil || strings.Contains(strings.ToLower(s.Prefix+"/"), p.query):
 		case found[s.Prefix] != nil:

@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/dirs"
@@ -48,11 +47,11 @@ type statement struct {
 	Advice []phrase
 }
 
-func newProblems(incidents []status.Incident, names *strings.Replacer) problems {
+func newProblems(incidents []status.Incident) problems {
 	all := problems{More: max(len(incidents)-maxProblems, 0)}
 	alike := map[string]int{}
 	for i := range len(incidents) - all.More {
-		p := newProblem(&incidents[i], names)
+		p := newProblem(&incidents[i])
 		words := digits.ReplaceAllString(p.Headline, "") // Its details stay open while its figures change.
 		alike[words]++
 		p.ID = idOf(fmt.Sprint("problem ", alike[words], words))
@@ -61,16 +60,16 @@ func newProblems(incidents []status.Incident, names *strings.Replacer) problems 
 	return all
 }
 
-func newProblem(of *status.Incident, names *strings.Replacer) problem {
-	p := problem{statement: newStatement(of.Problem, names), Remedy: phrasesOf(of.Remedy())}
+func newProblem(of *status.Incident) problem {
+	p := problem{statement: newStatement(of.Problem), Remedy: phrasesOf(of.Remedy())}
 	p.addAbsence(of.Problem)
 	p.MoreDetails = max(len(of.Related)-maxRelated, 0)
 	p.Details = []statement{p.statement}
 	for _, other := range of.Related[:len(of.Related)-p.MoreDetails] {
-		s := newStatement(other.Problem, names)
+		s := newStatement(other.Problem)
 		s.Label = other.Role
-		if other.Advice() != of.Advice() {
-			s.Advice = phrasesOf(other.Advice())
+		if other.Action != of.Action {
+			s.Advice = phrasesOf(other.Action)
 		}
 		p.Details = append(p.Details, s)
 		p.addAbsence(other.Problem)
@@ -84,8 +83,8 @@ func newProblem(of *status.Incident, names *strings.Replacer) problem {
 
 var digits = regexp.MustCompile(`\b\d+\b`)
 
-func newStatement(of status.Problem, names *strings.Replacer) statement {
-	s := statement{Tone: tones[of.Severity], Label: of.Label(), Headline: names.Replace(of.Headline()), Text: names.Replace(of.Text)}
+func newStatement(of status.Problem) statement {
+	s := statement{Tone: tones[of.Severity], Label: of.Label(), Headline: of.Headline(), Text: of.Text}
 	subject := url.QueryEscape(of.Subject)
 	switch of.Kind {
 	case status.OfSilentBalancer:
@@ -132,12 +131,12 @@ var quotedCommand = regexp.MustCompile(`"((?:registry|journalctl|systemctl|kubec
 
 // commandNames are the commands that remedies name without the arguments that they need.
 var commandNames = []string{
-	"registry register", "registry join", "registry rm", "registry route set", "registry route rm", "registry token create",
-	"registry https set", "registry service set",
+	"registry register", "registry join", "registry rm", "registry set", "registry route set", "registry token create",
+	"registry https enable", "registry https set",
 }
 
 // placeholder matches a word such as NAME, which the reader must replace.
-var placeholder = regexp.MustCompile(` [A-Z]{3,}( |$)`)
+var placeholder = regexp.MustCompile(`[ =][A-Z]{3,}( |$)`)
 
 func phrasesOf(remedy string) (all []phrase) {
 	end := 0

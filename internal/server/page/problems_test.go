@@ -2,7 +2,6 @@ package page
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"rollcall/internal/fleet/status"
@@ -15,6 +14,8 @@ func TestOnlyCompleteCommandsAreCopied(t *testing.T) {
 		`Run "registry rm '/a" or "registry b'\''c'".`:       {`registry rm '/a" or "registry b'\''c'`},
 		`Change it with "registry route set".`:               nil,
 		`Add one with "registry route set NAME SERVICE".`:    nil,
+		`Run "registry service set a --fail-open=VALUE".`:    nil,
+		`Repeat "registry https enable".`:                    nil,
 		`Set "https: false" in its lbsync.yaml.`:             nil,
 	} {
 		var got []string
@@ -32,7 +33,7 @@ func TestOnlyCompleteCommandsAreCopied(t *testing.T) {
 func TestProblemsHaveOwnIDs(t *testing.T) {
 	t.Parallel()
 	incidents := []status.Incident{{Problem: status.Problem{Text: "lb-1 is silent"}}, {Problem: status.Problem{Text: "lb-2 is silent"}}}
-	shown := newProblems(incidents, strings.NewReplacer()).Shown
+	shown := newProblems(incidents).Shown
 	if shown[0].ID == shown[1].ID {
 		t.Error("both have the id", shown[0].ID)
 	}

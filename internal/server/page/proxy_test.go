@@ -17,19 +17,19 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// nginxLines matches what docs/status.md has for nginx.
+// nginxLines matches what docs/reference/health.md has for nginx.
 var nginxLines = regexp.MustCompile("(?s)```nginx\n(.*?)```")
 
 // With the lines of the document, the page works behind nginx below a path: it follows changes, and drains a host.
 func TestBehindNginx(t *testing.T) {
 	t.Parallel()
-	document, err := os.ReadFile("../../../docs/status.md")
+	document, err := os.ReadFile("../../../docs/reference/health.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	found := nginxLines.FindSubmatch(document)
 	if found == nil {
-		t.Fatal("docs/status.md has no lines for nginx")
+		t.Fatal("docs/reference/health.md has no lines for nginx")
 	}
 	n, _ := nodetest.Run(t, node.Config{Name: "n1"})
 	c := nodetest.NewClient(t, n.URL())

@@ -80,7 +80,7 @@ func (l *look) nameOf(r *status.Route) routeName {
 	name := routeName{Name: string(r.Name), Tone: tones[r.Health], FromHost: r.FromHost}
 	if r.Health != status.OK && !r.IsHealthOfSite { // The certificate says that.
 		name.Health = healthWord(r.Health)
-		name.Note = l.names.Replace(r.Note)
+		name.Note = r.Note
 	}
 	if r.Site != nil {
 		name.Certificate = certificate{State: stateOf(r.Site), Issuer: r.Site.Issuer, Tone: siteTones[r.Site.State]}

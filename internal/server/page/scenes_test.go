@@ -62,8 +62,8 @@ var scenes = []scene{
 		s.services["api"].hosts[1].isLacking = true
 		s.play(3 * time.Minute)
 	}, []string{
-		"Degraded Requests succeed. 3 problems.", "/services/web/web2: weight lowered", "registry drain /services/web/web2Copy",
-		"vm7 does not serve /services/api/api2", "vm7 differs from the registry", "load balancers that serve it: vm6", "an outlier",
+		"Degraded Requests succeed. 3 problems.", "web/web2: weight lowered", "registry drain web/web2Copy",
+		"vm7 does not serve api/api2", "vm7 differs from the registry", "load balancers that serve it: vm6", "an outlier",
 		"Failed to get an HTTPS certificate for blog.example.com. Likely cause: blog.example.com has no DNS record", "no acme.example",
 	}},
 	{"outage", func(s *stage) {
@@ -73,9 +73,9 @@ var scenes = []scene{
 		s.services["api"].failing = 1
 		s.play(2 * time.Minute)
 	}, []string{
-		"Outage Requests to api.example.com fail. 1 problem.", "Requests to /services/api fail: no host is in service",
-		"Cause: /services/api/api1, /services/api/api2: down according to its own health check (connection refused)",
-		"Start or repair the application on 10.0.3.1:8080, 10.0.3.2:8080", "registry hosts /services/apiCopy", "100% errors",
+		"Outage Requests to api.example.com fail. 1 problem.", "Requests to api fail: no host is in service",
+		"Cause: api/api1, api/api2: down according to its own health check (connection refused)",
+		"Start or repair the application on 10.0.3.1:8080, 10.0.3.2:8080", "registry hosts apiCopy", "100% errors",
 	}},
 	{"large", func(s *stage) {
 		s.addService("cdn", 9000, numbered("edge", 1010)...)

@@ -44,7 +44,7 @@ func (l *look) valuesOf(service string, name setting.Name, wanted string) string
 		state := r.StatesOf(service)[name]
 		isOwn := state.Source == setting.FromYAML || state.Ignored != "" || state.Kept
 		if isOwn && state.Value != wanted {
-			balancers[state.Value] = append(balancers[state.Value], l.names.Replace(r.Balancer()))
+			balancers[state.Value] = append(balancers[state.Value], r.Balancer())
 		}
 	}
 	var own []string

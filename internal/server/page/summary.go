@@ -6,7 +6,6 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 )
 
@@ -36,7 +35,7 @@ func newSummary(l *look, incidents []status.Incident, isBlind bool) summary {
 	s := summary{health: verdict.Health, isBlind: isBlind, servesNothing: verdict.ServesNothing(), failing: failingNames(verdict)}
 	s.problems = status.CountIncidents(incidents)
 	if len(incidents) > 0 {
-		s.worst = l.names.Replace(incidents[0].Headline())
+		s.worst = incidents[0].Headline()
 	}
 	s.hasExpired = slices.ContainsFunc(verdict.Sites, func(site status.Site) bool { return site.State == status.SiteExpired })
 	for _, b := range verdict.Balancers {
@@ -89,7 +88,7 @@ func failingNames(verdict *status.Status) (names []string) {
 	}
 	for _, one := range verdict.Services {
 		if one.Health == status.Outage {
-			names = append(names, dirs.ServiceName(one.Prefix))
+			names = append(names, one.Of.Label())
 		}
 	}
 	return names

@@ -108,9 +108,9 @@ type renderedTile struct {
 func (l *look) tileOf(s *status.Service, h *hoststate.Summary) tile {
 	t := tile{
 		Path: s.Of.Key(h.Name), Key: h.Name, Machine: h.Machine, Addr: h.Addr, Zone: h.Zone,
-		Tone: hostTones[s.ConditionOf(h, l.at)], State: h.Word(), Note: l.names.Replace(noteOf(h)), Since: text.Clock(h.Since, l.at),
-		Expiry: expiry(s.Of.Entries[h.Name]), Check: l.names.Replace(h.Check),
-		Balancers: l.names.Replace(h.ServedBy), IsFollowed: status.IsFollowed(s.Of, h, l.at),
+		Tone: hostTones[s.ConditionOf(h, l.at)], State: h.Word(), Note: noteOf(h), Since: text.Clock(h.Since, l.at),
+		Expiry: expiry(s.Of.Entries[h.Name]), Check: h.Check,
+		Balancers: h.ServedBy, IsFollowed: status.IsFollowed(s.Of, h, l.at),
 		IsDrained: h.IsDrained, IsOutlier: h.IsOutlier,
 	}
 	t.IsSinceOfState = h.IsSilent || t.State == hoststate.WordDown || t.State == hoststate.WordRejected

@@ -5,7 +5,6 @@ import (
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/traffic"
 )
@@ -30,7 +29,7 @@ func (e *evidence) add(s *snapshot.Service) {
 	e.services++
 	idle, answering := s.CountVerdicts(traffic.Idle), s.CountVerdicts(traffic.Answering)
 	if answering > 0 && answering+idle == running {
-		e.answering = append(e.answering, dirs.ServiceName(s.Prefix))
+		e.answering = append(e.answering, s.Label())
 	}
 	e.counted, e.uncounted, e.busy = e.counted || uncounted < running, e.uncounted || uncounted > 0, e.busy || idle+uncounted < running
 	e.connecting, e.degraded = e.connecting || s.CountVerdicts(traffic.Connecting) > 0, e.degraded || s.CountVerdicts(traffic.Degraded) > 0
