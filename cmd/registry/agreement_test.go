@@ -207,7 +207,7 @@ func TestReportsElsewhere(t *testing.T) {
 	nodetest.Set(t, f.Client, member.Key(root), member.Text())
 	nodetest.Set(t, f.Client, reports.Dir(root, "/frontends")+"/lb9.1", report.Text())
 	f.serves("/ui", ">lb9<")
-	f.wantAtDeadline("drain fe1 --wait 1s --report "+root, exitTimeout, "lb9 haproxy.cfg: still 1 session")
+	f.wantAtDeadline("drain fe1 --wait 1s --report "+root, exitTimeout, "lb9: still 1 session")
 	f.want("undrain fe1", 0)
 	if got := nodetest.Answer(t, http.MethodPost, f.url+"/v1/hosts/fe1/drain", "timeout=1s"); !strings.Contains(got, `"state":"timeout"`) || !strings.Contains(got, "lb9") {
 		t.Error(got)

@@ -61,7 +61,7 @@ func TestClosedLoop(t *testing.T) {
 	l.applied("/frontends/fe1", "--quiet").wantCode(t, 0) // Before, HAProxy cannot be seen.
 	for _, key := range []string{"/frontends/fe1", "/frontends/fe2"} {
 		p := l.applied(key)
-		p.want(t, "lb1 haproxy.cfg: serves it")
+		p.want(t, "lb1: serves it")
 		p.wantCode(t, 0)
 	}
 	got := runCommand(t.Context(), testEnv([]string{"lbsync", "explain", "127.0.1.2", "--output", "json", "--status", l.status}))
@@ -71,7 +71,7 @@ func TestClosedLoop(t *testing.T) {
 	}
 	nodetest.Remove(t, l.Client, "/frontends/fe2")
 	p := l.applied("/frontends/fe2", "--gone")
-	p.want(t, "lb1 haproxy.cfg: has no session with it")
+	p.want(t, "lb1: has no session with it")
 	p.wantCode(t, 0)
 	if got := nodetest.Answer(t, "GET", l.status+"/feeds/traefik.json", ""); !strings.Contains(got, fe1) || strings.Contains(got, "127.0.1.2") {
 		t.Error(got)
@@ -89,7 +89,7 @@ func TestClosedLoopOfARefusedChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	nodetest.Set(t, l.Client, "/frontends/fe1", `{"addr":"`+addr+`","slowstart":5}`)
-	if got := l.notApplied("/frontends/fe1", "--timeout", "2s"); !strings.HasSuffix(got, "lb1 haproxy.cfg: serves an older value") {
+	if got := l.notApplied("/frontends/fe1", "--timeout", "2s"); !strings.HasSuffix(got, "lb1: serves an older value") {
 		t.Error(got)
 	}
 	if err := os.Remove(filepath.Join(l.dir, "fail")); err != nil {
@@ -110,9 +110,9 @@ func TestClosedLoopOfANewKey(t *testing.T) {
 	served := l.applied("/frontends/fe2")
 	nodetest.Set(t, l.Client, "/frontends/fe2", addr)
 	nodetest.Remove(t, l.Client, "/frontends/fe1")
-	served.wantOnceSeen(t, "lb1 haproxy.cfg: serves it")
+	served.wantOnceSeen(t, "lb1: serves it")
 	served.wantCode(t, 0)
-	gone.wantOnceSeen(t, "lb1 haproxy.cfg: serves its address for /frontends/fe2")
+	gone.wantOnceSeen(t, "lb1: serves its address for /frontends/fe2")
 	gone.wantCode(t, 0)
 	l.applied("/frontends/fe1", "--gone", "--quiet").wantCode(t, 0)
 }

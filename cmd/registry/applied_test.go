@@ -103,7 +103,7 @@ func TestAppliedAtOnce(t *testing.T) {
 	f.report("lb1", servedFe1, otherHost)
 	f.report("lb2", servedFe1)
 	p := f.applied("/frontends/fe1")
-	p.want(t, "lb1 haproxy.cfg: serves it", "lb2 haproxy.cfg: serves it")
+	p.want(t, "lb1: serves it", "lb2: serves it")
 	p.wantCode(t, 0)
 	quiet := runCommand(t.Context(), testEnv([]string{"applied", "frontends/fe1", "--quiet", "--endpoints", f.url}))
 	if quiet != (outcome{}) {
@@ -120,9 +120,9 @@ func TestAppliedWaits(t *testing.T) {
 	p := f.applied("/frontends/fe1")
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
 	f.report("lb1", servedFe1, otherHost)
-	p.want(t, "lb1 haproxy.cfg: serves it")
+	p.want(t, "lb1: serves it")
 	f.report("lb2", servedFe1, otherHost)
-	p.want(t, "lb2 haproxy.cfg: serves it")
+	p.want(t, "lb2: serves it")
 	p.wantCode(t, 0)
 }
 
@@ -135,12 +135,12 @@ func TestAppliedFollowsTheValue(t *testing.T) {
 		f.report("lb1", servedFe1)
 		f.report("lb2")
 		p := f.applied("/frontends/fe1")
-		p.want(t, "lb1 haproxy.cfg: serves it")
+		p.want(t, "lb1: serves it")
 		nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:9090")
 		f.report("lb2", "fe1 10.0.1.1:9090 up 0 10.0.1.1:9090", "fe1 10.0.1.1:8080 leaving 3 10.0.1.1:8080")
-		p.want(t, "lb2 haproxy.cfg: serves it")
+		p.want(t, "lb2: serves it")
 		f.report("lb1", "fe1 10.0.1.1:9090 up 0 10.0.1.1:9090")
-		p.want(t, "lb1 haproxy.cfg: serves it")
+		p.want(t, "lb1: serves it")
 		p.wantCode(t, 0)
 	})
 }
@@ -154,7 +154,7 @@ func TestAppliedForgetsTheDead(t *testing.T) {
 		f.report("lb1", servedFe1)
 		f.reportFor("/frontends", time.Second, "lb2")
 		p := f.applied("/frontends/fe1")
-		p.want(t, "lb1 haproxy.cfg: serves it")
+		p.want(t, "lb1: serves it")
 		p.wantCode(t, 0)
 	})
 }
@@ -170,9 +170,9 @@ func TestAppliedWaitsForMore(t *testing.T) {
 			t.Error(got)
 		}
 		p := f.applied("/frontends/fe1", "--min", "2")
-		p.want(t, "lb1 haproxy.cfg: serves it")
+		p.want(t, "lb1: serves it")
 		f.report("lb2", servedFe1)
-		p.want(t, "lb2 haproxy.cfg: serves it")
+		p.want(t, "lb2: serves it")
 		p.wantCode(t, 0)
 	})
 }
@@ -186,7 +186,7 @@ func TestAppliedFindsPrefixes(t *testing.T) {
 	f.reportFor("/prod", 0, "lb2", "frontends/zone-b/fe1 10.0.1.1:8080 up 0 10.0.1.1:8080")
 	f.reportFor("/prod:frontends", 0, "lb3") // In the directory of /prod/frontends, and not about it.
 	p := f.applied("/prod/frontends/zone-b/fe1", "--min", "2")
-	p.want(t, "lb1 haproxy.cfg: serves it", "lb2 haproxy.cfg: serves it")
+	p.want(t, "lb1: serves it", "lb2: serves it")
 	p.wantCode(t, 0)
 }
 
@@ -201,9 +201,9 @@ func TestGone(t *testing.T) {
 		nodetest.Remove(t, f.Client, "/frontends/fe1")
 		f.report("lb1", "fe1 10.0.1.1:8080 leaving 2 10.0.1.1:8080", otherHost)
 		f.report("lb2", otherHost)
-		p.want(t, "lb2 haproxy.cfg: does not have it")
+		p.want(t, "lb2: does not have it")
 		f.report("lb1", "fe1 10.0.1.1:8080 leaving 0 10.0.1.1:8080", otherHost)
-		p.want(t, "lb1 haproxy.cfg: has no session with it")
+		p.want(t, "lb1: has no session with it")
 		p.wantCode(t, 0)
 	})
 }
@@ -218,7 +218,7 @@ func TestGoneByDrain(t *testing.T) {
 		f.report("lb1", "fe1 10.0.1.1:8080 drain 4 "+drain)
 		p := f.applied("/frontends/fe1", "--gone")
 		f.report("lb1", "fe1 10.0.1.1:8080 drain 0 "+drain)
-		p.want(t, "lb1 haproxy.cfg: has no session with it")
+		p.want(t, "lb1: has no session with it")
 		p.wantCode(t, 0)
 	})
 }
@@ -232,11 +232,11 @@ func TestGoneByAddress(t *testing.T) {
 		f.report("lb1", "fe1 10.0.1.1:8080 up 1 fe1.example")
 		p := f.applied("/frontends/fe1", "--gone")
 		f.report("lb2", "- 10.0.1.1:8080 leaving 0 -") // What it prints shows that the first look is over.
-		p.want(t, "lb2 haproxy.cfg: has no session with it")
+		p.want(t, "lb2: has no session with it")
 		nodetest.Remove(t, f.Client, "/frontends/fe1")
 		f.report("lb1", "- 10.0.1.1:8080 up 1 -", "- 10.0.1.2:8080 up 7 -", "fe3 10.0.1.1:8080 up 7 x")
 		f.report("lb1", "- 10.0.1.1:8080 leaving 0 -", "- 10.0.1.2:8080 up 7 -")
-		p.want(t, "lb1 haproxy.cfg: has no session with it")
+		p.want(t, "lb1: has no session with it")
 		p.wantCode(t, 0)
 	})
 }
@@ -259,20 +259,26 @@ func TestAppliedTimeout(t *testing.T) {
 			{"no entry", func() {}, nil, fe1 + "entry not found"},
 			{"no report", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080") }, nil, fe1 + "no load balancer reports on /frontends"},
 			{"no report, deeper", func() { nodetest.Set(t, f.Client, "/a/b/c", "10.0.1.1:8080") }, []string{"/a/b/c"}, "/a/b/c is not served everywhere within 300ms: no load balancer reports on /a/b or /a"},
-			{"not in the pool", func() { f.report("lb1", otherHost); f.report("lb2", servedFe1) }, nil, fe1 + "lb1 haproxy.cfg: does not have it"},
-			{"older", func() { f.report("lb1", "fe1 10.0.1.1:8080 up 0 10.0.1.1:8081") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value"},
-			{"two", func() { f.report("lb2", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080") }, nil, fe1 + "lb1 haproxy.cfg: serves an older value; lb2 haproxy.cfg: has no session with it"},
-			{"not gone", func() {}, []string{"--gone"}, no + "the entry is still registered with state up; lb1 haproxy.cfg: serves an older value"},
+			{"not in the pool", func() { f.report("lb1", otherHost); f.report("lb2", servedFe1) }, nil, fe1 + "lb1: does not have it"},
+			{"older", func() { f.report("lb1", "fe1 10.0.1.1:8080 up 0 10.0.1.1:8081") }, nil, fe1 + "lb1: serves an older value"},
+			{
+				"two", func() { f.report("lb2", "fe1 10.0.1.1:8080 drain 0 10.0.1.1:8080") }, nil,
+				fe1 + "lb1: serves an older value; lb2: has no session with it",
+			},
+			{"not gone", func() {}, []string{"--gone"}, no + "the entry is still registered with state up; lb1: serves an older value"},
 			{"sessions", func() {
 				nodetest.Remove(t, f.Client, "/frontends/fe1")
 				f.report("lb1", "fe1 10.0.1.1:8080 leaving 3 x")
-			}, []string{"--gone"}, no + "lb1 haproxy.cfg: still 3 sessions"},
-			{"unusable", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:0"); f.report("lb1"); f.report("lb2") }, nil, fe1 + "invalid entry: bad_port; lb1 haproxy.cfg: does not have it; lb2 haproxy.cfg: does not have it"},
+			}, []string{"--gone"}, no + "lb1: still 3 sessions"},
+			{
+				"unusable", func() { nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:0"); f.report("lb1"); f.report("lb2") }, nil,
+				fe1 + "invalid entry: bad_port; lb1: does not have it; lb2: does not have it",
+			},
 			{"drain", func() {
 				nodetest.Set(t, f.Client, "/frontends/fe1", `{"addr":"10.0.1.1","port":1,"weight":0}`)
 				f.report("lb2", `fe1 10.0.1.1:1 drain 0 {"addr":"10.0.1.1","port":1,"weight":0}`)
 				nodetest.Remove(t, f.Client, "/_lbsync/frontends/lb1.0a1b2c3d")
-			}, nil, fe1 + "the entry has state drain; lb2 haproxy.cfg: has no session with it"},
+			}, nil, fe1 + "the entry has state drain; lb2: has no session with it"},
 			{"broken", func() { nodetest.Set(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d", "{") }, nil, fe1 + "the entry has state drain; lb2.0a1b2c3d: its report cannot be read"},
 		}
 		for _, step := range steps {
@@ -352,7 +358,7 @@ func TestAppliedOutlivesTheNode(t *testing.T) {
 		f.report("lb1", servedFe1)
 		f.report("lb2")
 		p := f.applied("/frontends/fe1", "--timeout", "4s")
-		p.want(t, "lb1 haproxy.cfg: serves it")
+		p.want(t, "lb1: serves it")
 		stop()
 		p.wantCode(t, exitUnavailable)
 	})
@@ -370,8 +376,8 @@ func TestGoneUnknown(t *testing.T) {
 		unseen("lb2", "no socket")
 		args := []string{"applied", "/frontends/fe1", "--gone", "--timeout", "3s"}
 		want := outcome{
-			exitUnknown, "lb2 haproxy.cfg: incomplete view: no socket\nlb1 haproxy.cfg: does not have it\n",
-			"Error:  cannot confirm that /frontends/fe1 is gone everywhere after 3s: lb2 haproxy.cfg: incomplete view: no socket\n",
+			exitUnknown, "lb2: incomplete view: no socket\nlb1: does not have it\n",
+			"Error:  cannot confirm that /frontends/fe1 is gone everywhere after 3s: lb2: incomplete view: no socket\n",
 		}
 		if got := runCommand(t.Context(), f.env(args)); got != want {
 			t.Errorf("got %+v\nwant %+v", got, want)
@@ -382,9 +388,9 @@ func TestGoneUnknown(t *testing.T) {
 		}
 		f.report("lb1", otherHost)
 		p := f.applied("/frontends/fe1", "--gone")
-		p.want(t, "lb2 haproxy.cfg: incomplete view: no socket", "lb1 haproxy.cfg: does not have it")
+		p.want(t, "lb2: incomplete view: no socket", "lb1: does not have it")
 		f.report("lb2", otherHost)
-		p.want(t, "lb2 haproxy.cfg: does not have it")
+		p.want(t, "lb2: does not have it")
 		p.wantCode(t, 0)
 	})
 }
@@ -397,9 +403,9 @@ func TestGoneIsNotSilence(t *testing.T) {
 		f.report("lb1", otherHost)
 		f.report("lb2", servedFe1, otherHost)
 		p := f.applied("/frontends/fe1", "--gone", "--timeout", "3s")
-		p.want(t, "lb1 haproxy.cfg: does not have it") // The first look is over.
+		p.want(t, "lb1: does not have it") // The first look is over.
 		nodetest.Remove(t, f.Client, "/_lbsync/frontends/lb2.0a1b2c3d")
-		p.want(t, "lb2 haproxy.cfg: its lbsync stopped reporting during the wait")
+		p.want(t, "lb2: its lbsync stopped reporting during the wait")
 		p.wantCode(t, exitUnknown)
 	})
 }
@@ -413,11 +419,11 @@ func TestAppliedWithEtcd(t *testing.T) {
 	p := f.applied("/frontends/fe1")
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.1:8080")
 	f.report("lb1", servedFe1, otherHost)
-	p.want(t, "lb1 haproxy.cfg: serves it")
+	p.want(t, "lb1: serves it")
 	p.wantCode(t, 0)
 	p = f.applied("/frontends/fe1", "--gone")
 	nodetest.Remove(t, f.Client, "/frontends/fe1")
 	f.report("lb1", otherHost)
-	p.want(t, "lb1 haproxy.cfg: does not have it")
+	p.want(t, "lb1: does not have it")
 	p.wantCode(t, 0)
 }

@@ -25,7 +25,7 @@ FILE.partial, verified, then renamed. Only its owner can read it, because values
 secrets. If FILE is -, it goes to standard output; check the exit code.`,
 		Example: `  registry backup --keep 7 /var/backups
   registry backup - | age -r age1... >rollcall.age`,
-		Args: fileArg,
+		Args: countArgs(1, 1, `file required, or a directory, as in "registry backup --keep 7 /var/backups"`),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			began := time.Now()
 			if err := flags.validate(args[0]); err != nil {
@@ -74,9 +74,6 @@ func (f *backupFlags) register(flags *pflag.FlagSet) {
 	f.registerRounds(flags)
 	registerCredentials(flags, &f.tls, &f.tokenFile)
 }
-
-// fileArg wants one argument.
-var fileArg = countArgs(1, 1, "file required")
 
 // oneFile completes the first argument as a file.
 func oneFile(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {

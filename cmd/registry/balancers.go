@@ -12,6 +12,7 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/ops/drains"
 )
 
@@ -86,7 +87,7 @@ func printBalancers(w io.Writer, all []snapshot.Balancer) error {
 		if e.Silent {
 			state = "silent"
 		}
-		rows = append(rows, []string{cmp.Or(e.ID, e.Name), e.Config, state, strings.Join(e.Prefixes, ",")})
+		rows = append(rows, []string{cmp.Or(e.ID, e.Name), e.Config, state, strings.Join(dirs.ServiceNames(e.Prefixes), ",")})
 	}
 	return text.PrintTable(w, rows)
 }

@@ -30,7 +30,7 @@ It overwrites none of your files. On a node, it only prints commands with new to
 another node has joined, --address also corrects the address that it advertises.
 
 --print-secret changes nothing on this machine. It prints a new CA and gossip key for the Helm
-chart, which then creates the same cluster in Kubernetes. See docs/kubernetes.md.`,
+chart, which then creates the same cluster in Kubernetes. See docs/guides/kubernetes.md.`,
 		Example: `  registry init
   registry init --service web,api --address 10.0.0.1
   registry init --print-secret rollcall | kubectl create -n rollcall -f -`,

@@ -13,7 +13,7 @@ import (
 
 // commandsReference is the document whose part behind a mark is made from the help of all commands.
 const (
-	commandsReference = "../../docs/commands.md"
+	commandsReference = "../../docs/reference/commands.md"
 	commandsMark      = "<!-- made from the program -->\n"
 )
 
@@ -28,43 +28,61 @@ func TestCommandsReference(t *testing.T) {
 		t.Fatalf("%s has no mark", commandsReference)
 	}
 	var reference strings.Builder
-	eachCommand(func(words []string, c *cobra.Command) {
-		if len(words) > 0 && c.Runnable() && words[0] != "completion" {
-			describeCommand(&reference, head, c)
+	root := newRootCommand(&cli{})
+	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other commands:"}) {
+		fmt.Fprintf(&reference, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
+		for _, c := range root.Commands() {
+			if c.GroupID == group.ID && c.IsAvailableCommand() {
+				describeCommand(&reference, head, c)
+			}
 		}
-	})
+	}
 	checkDocument(t, commandsReference, string(text), head+commandsMark+reference.String())
 }
 
-// describeCommand writes the help of a command, without the flags that are in the head of the document.
+// describeCommand writes the purpose, usage and examples of a command and of those below it. The rest is left to their help.
 func describeCommand(out *strings.Builder, head string, c *cobra.Command) {
-	text := c.Long
-	if text == "" {
-		text = c.Short + "."
-	}
-	fmt.Fprintf(out, "\n## %s\n\n", c.CommandPath())
+	fmt.Fprintf(out, "\n### %s\n\n%s.", c.CommandPath(), c.Short)
 	if use := strings.TrimSuffix(c.UseLine(), " [flags]"); use != c.CommandPath() {
-		fmt.Fprintf(out, "    %s\n\n", use)
+		fmt.Fprintf(out, " Usage: `%s`", use)
 	}
-	fmt.Fprintln(out, strings.NewReplacer("<", "\\<", "*", "\\*").Replace(text))
-	if c.Example != "" {
-		fmt.Fprintf(out, "\n```sh\n%s\n```\n", strings.ReplaceAll(strings.Trim(c.Example, "\n"), "\n  ", "\n")[len("  "):])
+	examples := strings.ReplaceAll("\n"+strings.Trim(c.Example, "\n"), "\n  ", "\n")
+	fmt.Fprintf(out, "\n\n```sh%s\n```\n", examples)
+	if flags := describeFlags(head, c); flags != "" {
+		fmt.Fprintf(out, "\n%s", flags)
 	}
-	const node, lbsync = "configuration.md#a-node-registry-serve", "configuration.md#lbsync-registry-lbsync"
-	if table := map[string]string{"registry serve": node, "registry config": node, "registry lbsync": lbsync}[c.CommandPath()]; table != "" {
-		fmt.Fprintf(out, "\n[Its flags](%s)\n", table)
-		return
+	for _, below := range c.Commands() {
+		if below.IsAvailableCommand() {
+			describeCommand(out, head, below)
+		}
 	}
-	rows := ""
+}
+
+// describeFlags names the flags of a command that are not in the head of the document.
+// Those of register are explained, because they are also the keys of its files.
+func describeFlags(head string, c *cobra.Command) string {
+	switch c.CommandPath() {
+	case "registry serve", "registry config":
+		return "Its flags are the [settings of a node](configuration.md#a-node-registry-serve).\n"
+	case "registry lbsync":
+		return "Its flags are the [settings of lbsync](configuration.md#lbsync-registry-lbsync).\n"
+	}
+	var names, items []string
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		inHead := strings.Contains(head, "| `--"+f.Name+"` |") && (f.Name != "key" || c.Name() != "register") && (f.Name != "timeout" || f.Usage == usageTimeout)
-		if f.Name != "help" && f.Name != "output" && !f.Hidden && !inHead {
-			rows += describeFlag(f)
+		hasOwnMeaning := f.Name == "key" && f.Usage != usageKey || f.Name == "timeout" && f.Usage != usageTimeout
+		isShared := strings.Contains(head, "| `--"+f.Name+"` |") && !hasOwnMeaning
+		if f.Name != "help" && f.Name != "output" && !f.Hidden && !isShared {
+			names = append(names, "`--"+f.Name+"`")
+			items = append(items, describeFlag(f))
 		}
 	})
-	if rows != "" {
-		fmt.Fprintf(out, "\n%s", rows)
+	switch {
+	case names == nil:
+		return ""
+	case c.Name() == "register":
+		return strings.Join(items, "")
 	}
+	return "Flags: " + strings.Join(names, ", ") + "\n"
 }
 
 // describeFlag returns an item of a list. It has the default unless that is off or empty.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -15,20 +14,39 @@ import (
 	"rollcall/internal/cli/settings"
 )
 
-// configReference is the document whose tables are made from the flags.
-const configReference = "../../docs/configuration.md"
+// configReference is the document that names the keys of a node's file. Their meaning is in the help of serve.
+const configReference = "../../docs/reference/configuration.md"
 
-// The reference in the documents is that of the flags. With UPDATE_DOCS set it is written anew.
+// documentedKey is a key in the table of configReference, with its default if that follows as code.
+var documentedKey = regexp.MustCompile("`([a-z_]+)`(?: \\(`([^`]+)`\\))?")
+
+// The table has the keys of a node's file, with their defaults. TestLimitsDocument covers the keys that begin with max_.
 func TestConfigurationReference(t *testing.T) {
 	text, err := os.ReadFile(configReference)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := string(text)
-	for _, name := range []string{"serve", "lbsync"} {
-		want = replaceTable(t, want, name, flagTable(name))
+	_, table, _ := strings.Cut(string(text), "| subject | keys (default) |\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	documented := map[string]string{}
+	for _, found := range documentedKey.FindAllStringSubmatch(table, -1) {
+		documented[found[1]] = found[2]
 	}
-	checkDocument(t, configReference, string(text), want)
+
+	want := map[string]string{"max_": ""}
+	eachFlag("serve", func(_ *cobra.Command, f *pflag.Flag) {
+		key := strings.ReplaceAll(f.Name, "-", "_")
+		switch {
+		case slices.Contains(settings.NotInFile, f.Name), strings.HasPrefix(key, "max_"):
+		case f.DefValue == "[]", f.DefValue == "false":
+			want[key] = ""
+		default:
+			want[key] = f.DefValue
+		}
+	})
+	if diff := cmp.Diff(want, documented); diff != "" {
+		t.Errorf("the flags of serve (-) against docs/reference/configuration.md (+):\n%s", diff)
+	}
 }
 
 // checkDocument compares a document with what it should be, or writes it anew.
@@ -43,32 +61,6 @@ func checkDocument(t *testing.T, path, got, want string) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("please run: UPDATE_DOCS=1 go test -run %s ./cmd/registry\n%s", t.Name(), diff)
 	}
-}
-
-// replaceTable puts a table between its two marks.
-func replaceTable(t *testing.T, text, name, table string) string {
-	t.Helper()
-	begin, end := "<!-- flags of "+name+" -->\n", "<!-- end -->"
-	head, rest, found := strings.Cut(text, begin)
-	_, tail, ended := strings.Cut(rest, end)
-	if !found || !ended {
-		t.Fatalf("%s has no table after %q", configReference, begin)
-	}
-	return head + begin + table + end + tail
-}
-
-// flagTable has a line for each flag of a command.
-func flagTable(command string) string {
-	var table strings.Builder
-	table.WriteString("| flag | default | meaning |\n|---|---|---|\n")
-	eachFlag(command, func(_ *cobra.Command, f *pflag.Flag) {
-		meaning, value := meaningOf(f)
-		if command == "serve" && slices.Contains(settings.NotInFile, f.Name) {
-			meaning += "; not in the file"
-		}
-		fmt.Fprintf(&table, "| `--%s` | %s | %s |\n", f.Name, value, strings.ReplaceAll(meaning, "|", `\|`))
-	})
-	return table.String()
 }
 
 // usageDefault is a default that the usage tells in words.

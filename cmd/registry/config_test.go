@@ -57,22 +57,29 @@ func TestEveryFlagFromTheFile(t *testing.T) {
 func TestFileFaults(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ text, want string }{
-		"unknown key":    {"name: a\nport: 4001\n", `f.yaml:2:1: unknown key "port"; see "registry config" or docs/configuration.md for all keys`},
-		"spelt as flag":  {"data-dir: x\n", `f.yaml:1:1: unknown key "data-dir"; did you mean data_dir?`},
-		"number":         {"max_body: big\n", "f.yaml:1:11: max_body: must be an integer"},
-		"real number":    {"max_rate: [7]\n", "f.yaml:1:11: max_rate: must be a number"},
-		"bool":           {"renewal_events: 2\n", "f.yaml:1:17: renewal_events: must be true or false"},
-		"no value":       {"listen:\n", "f.yaml:1:9: listen: must be one value"},
-		"list":           {"listen: [a]\n", "f.yaml:1:9: listen: must be one value"},
-		"mapping":        {"name:\n  a: b\n", "f.yaml:2:4: name: must be one value"},
-		"list of lists":  {"join: [[a]]\n", "f.yaml:1:8: join: must be a list"},
-		"for one run":    {"resync: true\n", `f.yaml:1:1: "resync" is a command-line flag and is not allowed in a file`},
-		"itself":         {"config: x\n", `f.yaml:1:1: "config" is a command-line flag and is not allowed in a file`},
-		"repeated":       {"name: a\nname: b\n", `f.yaml:2:1: mapping key "name" already defined at [1:1]`},
-		"two documents":  {"name: a\n---\nname: b\n", "f.yaml:3:5: more than one YAML document"},
-		"no mapping":     {"- a\n", "f.yaml:1:1: the file must contain key-value settings, such as listen: 0.0.0.0:4001"},
-		"syntax":         {"name: \"a\n", "f.yaml:1:7: could not find end character of double-quoted text"},
-		"all of them":    {"a: 1\nmax_key: x\n", "f.yaml:1:1: unknown key \"a\"; see \"registry config\" or docs/configuration.md for all keys\nf.yaml:2:10: max_key: must be an integer"},
+		"unknown key": {
+			"name: a\nport: 4001\n",
+			`f.yaml:2:1: unknown key "port"; see "registry config" or docs/reference/configuration.md for all keys`,
+		},
+		"spelt as flag": {"data-dir: x\n", `f.yaml:1:1: unknown key "data-dir"; did you mean data_dir?`},
+		"number":        {"max_body: big\n", "f.yaml:1:11: max_body: must be an integer"},
+		"real number":   {"max_rate: [7]\n", "f.yaml:1:11: max_rate: must be a number"},
+		"bool":          {"renewal_events: 2\n", "f.yaml:1:17: renewal_events: must be true or false"},
+		"no value":      {"listen:\n", "f.yaml:1:9: listen: must be one value"},
+		"list":          {"listen: [a]\n", "f.yaml:1:9: listen: must be one value"},
+		"mapping":       {"name:\n  a: b\n", "f.yaml:2:4: name: must be one value"},
+		"list of lists": {"join: [[a]]\n", "f.yaml:1:8: join: must be a list"},
+		"for one run":   {"resync: true\n", `f.yaml:1:1: "resync" is a command-line flag and is not allowed in a file`},
+		"itself":        {"config: x\n", `f.yaml:1:1: "config" is a command-line flag and is not allowed in a file`},
+		"repeated":      {"name: a\nname: b\n", `f.yaml:2:1: mapping key "name" already defined at [1:1]`},
+		"two documents": {"name: a\n---\nname: b\n", "f.yaml:3:5: more than one YAML document"},
+		"no mapping":    {"- a\n", "f.yaml:1:1: the file must contain key-value settings, such as listen: 0.0.0.0:4001"},
+		"syntax":        {"name: \"a\n", "f.yaml:1:7: could not find end character of double-quoted text"},
+		"all of them": {
+			"a: 1\nmax_key: x\n",
+			"f.yaml:1:1: unknown key \"a\"; see \"registry config\" or docs/reference/configuration.md for all keys\n" +
+				"f.yaml:2:10: max_key: must be an integer",
+		},
 		"nothing":        {"", ""},
 		"only a comment": {"# listen: x\n", ""},
 	} {
@@ -97,7 +104,7 @@ func TestFileFaultsBelowFlags(t *testing.T) {
 	for text, want := range map[string]string{
 		"max_depth: x\n":      "f.yaml:1:12: max_depth: must be an integer",
 		"join: {a: 1}\n":      "f.yaml:1:7: join: must be a list",
-		"log_levels: debug\n": `f.yaml:1:1: unknown key "log_levels"; see "registry config" or docs/configuration.md for all keys`,
+		"log_levels: debug\n": `f.yaml:1:1: unknown key "log_levels"; see "registry config" or docs/reference/configuration.md for all keys`,
 	} {
 		cmd := newServeCommand(&cli{})
 		if err := cmd.ParseFlags([]string{"--max-depth=7", "--join=a:1"}); err != nil {

@@ -137,7 +137,8 @@ func TestGuesses(t *testing.T) {
 		f.want(line, 0, want)
 	}
 	for line, want := range map[string]string{
-		"deregister fe1": "did you mean drain or rm?", "describe fe1": "did you mean why?", "list": "services", "hosts -o yaml": "must be text or json",
+		"deregister fe1": "did you mean drain or rm?", "history fe1": "did you mean why?",
+		"list": "services", "hosts -o yaml": "must be text or json",
 	} {
 		f.want(line, exitFailure, want)
 	}

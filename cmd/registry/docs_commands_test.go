@@ -75,6 +75,11 @@ func TestDocumentsNameRealCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	inFolders, err := filepath.Glob("../../docs/*/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths = append(paths, inFolders...)
 	root := newRootCommand(&cli{})
 	known := map[string]bool{}
 	eachCommand(func(_ []string, c *cobra.Command) {

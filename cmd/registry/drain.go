@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -52,7 +53,7 @@ needs CAP_SYS_PTRACE; otherwise only worker_shutdown_timeout closes them.`,
 			case strings.Contains(key, "/_"):
 				return &usageError{cmd: cmd, err: fmt.Errorf("%s: cannot drain a hidden key (a name in it begins with an underscore)", key)}
 			}
-			o, err := app.newOperator(&flags, drainedUntil)
+			o, err := app.newOperator(cmd.Context(), &flags, drainedUntil)
 			if err != nil {
 				return err
 			}
@@ -106,7 +107,7 @@ keys, except those of a running deploy. With --all it ends all of them.`,
 			case opts.Reason != "" && opts.All:
 				return &usageError{cmd: cmd, err: errors.New("--reason and --all are mutually exclusive")}
 			}
-			o, err := app.newOperator(&flags, drains.Result.Undrained)
+			o, err := app.newOperator(cmd.Context(), &flags, drains.Result.Undrained)
 			if err != nil {
 				return err
 			}
@@ -122,11 +123,11 @@ keys, except those of a running deploy. With --all it ends all of them.`,
 }
 
 // newOperator returns the user of the command, who is shown each result in words or as JSON.
-func (app *cli) newOperator(flags *overviewFlags, words func(drains.Result) string) (*drains.Operator, error) {
+func (app *cli) newOperator(ctx context.Context, flags *overviewFlags, words func(drains.Result) string) (*drains.Operator, error) {
 	src, err := flags.source(app)
 	done := func(r drains.Result) error {
 		show := func(w io.Writer, _ *client.Response) error {
-			_, err := fmt.Fprintln(w, text.Printable(r.Key+": "+words(r)))
+			_, err := fmt.Fprintln(w, text.Printable(src.HostLabel(ctx, r.Key)+": "+words(r)))
 			return err
 		}
 		if r.Response == nil {

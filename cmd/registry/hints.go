@@ -16,8 +16,7 @@ import (
 // withHint adds the right command to the error of a guessed one. The exit code stays.
 func withHint(cmd *cobra.Command, args []string, err error) error {
 	usage, isUsage := errors.AsType[*usageError](err)
-	isNoValue := cmd.Name() == "get" && (client.IsNotFound(err) || errors.Is(err, errIsDirectory))
-	if !isUsage && !isNoValue {
+	if !isUsage && !isUnknownName(cmd, err) {
 		return err
 	}
 	given := cmd.Flags().Args()
@@ -36,6 +35,17 @@ func withHint(cmd *cobra.Command, args []string, err error) error {
 		advice = "registry " + text.Printable(withOwnFlags(cmd.Root(), found.Command, args)) + "\n" + advice
 	}
 	return fmt.Errorf("%w\nHint:   %s", err, strings.ReplaceAll(strings.TrimSpace(advice), "\n", "\n        "))
+}
+
+// isUnknownName reports whether a command has taken a word for a key or a service that it cannot show, as in "ls hosts" and "hosts add".
+func isUnknownName(cmd *cobra.Command, err error) bool {
+	switch cmd.CommandPath() {
+	case "registry get", "registry ls", "registry rm":
+		return client.IsNotFound(err) || errors.Is(err, errIsDirectory)
+	case "registry hosts":
+		return err != nil && exitCode(err) == exitFailure
+	}
+	return false
 }
 
 // withOwnFlags adds those of the user's flags that a command takes. Without --endpoints or --wait, it would do something else.

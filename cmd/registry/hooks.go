@@ -55,7 +55,7 @@ half the machines is applied with a delay.
 stopped instances (implied by --queue and --group), or "deployment/NAME" for deleted pods
 in the same namespace.
 
-Replicas can run in parallel. See docs/cloud-hooks.md and docs/kubernetes-pods.md.`,
+Replicas can run in parallel. See docs/guides/cloud-hooks.md and docs/guides/kubernetes-pods.md.`,
 		Example: "  registry hooks --group web-asg --service web --port 8080",
 		Args:    keyArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -21,6 +21,7 @@ func TestHostNames(t *testing.T) {
 	testenv.Long(t)
 	f := newFleet(t)
 	names := []string{"fe1", "frontends/fe1", "/frontends/fe1", "10.0.1.1", "10.0.1.1:8080", "i-1"}
+	names = append(names, "s_10.0.1.1_8080", "frontends/s_10.0.1.1_8080")
 	nodetest.Set(t, f.Client, "/frontends/fe1", valueWithID)
 	f.report("lb1", servedWithID, otherHost)
 	for _, name := range names {
@@ -49,7 +50,7 @@ func TestAmbiguousHostName(t *testing.T) {
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/web/fe1", valueWithID)
 	nodetest.Set(t, f.Client, "/api/fe1", `{"addr":"10.0.1.2:80","instance_id":"i-2"}`)
-	for _, command := range []string{"why", "applied", "applied --gone", "drain"} {
+	for _, command := range []string{"applied", "applied --gone", "drain"} {
 		f.want(command+" fe1", exitFailure, "ambiguous", "/api/fe1, /web/fe1")
 	}
 }
@@ -95,7 +96,7 @@ func TestWhyOfTopLevelName(t *testing.T) {
 	nodetest.Set(t, f.Client, "/web/fe1", "10.0.1.1:80")
 	nodetest.Set(t, f.Client, "/api/fe1", "10.0.1.1:81")
 	f.want("drain fe1", 0)
-	f.want("why fe1", 0, "drained by", "/api/fe1, /web/fe1")
+	f.want("why fe1", 0, "drained by", "/api/fe1:", "/web/fe1:")
 
 	nodetest.Set(t, f.Client, "/color", "red")
 	nodetest.Set(t, f.Client, "/settings/color", "blue")

@@ -174,11 +174,17 @@ func TestImportThatCannotGoOn(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		"full":          {func(w http.ResponseWriter) bool { return v2Error(w, 403, 120) }, exitRefused, "120: m (c) [1]"},
-		"not permitted": {func(w http.ResponseWriter) bool { return v2Error(w, 401, 110) }, exitRefused, "110: m (c) [1]"},
-		"disk full":     {func(w http.ResponseWriter) bool { return v2Error(w, 500, 300) }, exitUnavailable, "the write may or may not have been applied: 300: m (c) [1]"},
-		"not ready":     {func(w http.ResponseWriter) bool { return v2Error(w, 500, 301) }, exitUnavailable, "no registry node answers"},
-		"cut off":       {func(http.ResponseWriter) bool { panic(http.ErrAbortHandler) }, exitUnavailable, "the write may or may not have been applied: EOF"},
+		"full":          {func(w http.ResponseWriter) bool { return v2Error(w, 403, 120) }, exitRefused, "a limit is reached: c"},
+		"not permitted": {func(w http.ResponseWriter) bool { return v2Error(w, 401, 110) }, exitRefused, "access denied: c"},
+		"disk full": {
+			func(w http.ResponseWriter) bool { return v2Error(w, 500, 300) }, exitUnavailable,
+			"the write may or may not have been applied: the node failed to store the change: c",
+		},
+		"not ready": {func(w http.ResponseWriter) bool { return v2Error(w, 500, 301) }, exitUnavailable, "no registry node answers"},
+		"cut off": {
+			func(http.ResponseWriter) bool { panic(http.ErrAbortHandler) }, exitUnavailable,
+			"the write may or may not have been applied: EOF",
+		},
 	} {
 		var writes, fails atomic.Int64
 		fails.Store(1)
@@ -266,7 +272,7 @@ func TestImportUsage(t *testing.T) {
 		{exitFailure, "^Error:  unexpected argument \"/a\"\n", []string{"--from", etcd, "/a"}},
 		{exitFailure, "^Error:  source: client: the certificate and its key must be set together", []string{"--from", etcd, "--from-cert", "x"}},
 		{exitFailure, "^Error:  client: the certificate and its key must be set together", []string{"--from", etcd, "--cert", "x"}},
-		{exitRefused, `^Error:  source: 100: Key not found \(/none\)`, []string{"--from", etcd, "--prefix", "/none"}},
+		{exitRefused, `^Error:  source: Key not found: /none`, []string{"--from", etcd, "--prefix", "/none"}},
 		{exitUnavailable, "^Error:  source: no registry node answers: http://127.0.0.1:1: ", []string{"--from", "http://127.0.0.1:1"}},
 		{exitUnavailable, "^Error:  source: no registry node answers: http://root:xxxxx@127.0.0.1:[0-9]+/no: ", []string{"--from", secret.String()}},
 		{exitUnavailable, "^Error:  no registry node answers: http://127.0.0.1:1: ", []string{"--from", etcd, "--endpoints", "http://127.0.0.1:1"}},

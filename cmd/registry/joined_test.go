@@ -21,13 +21,13 @@ func TestJoinedHostNames(t *testing.T) {
 	f := newFleet(t)
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
 	nodetest.Set(t, f.Client, "/web/color", "blue")
-	f.want("hosts web", 0, "/services/web/fe1")
+	f.want("hosts web", 0, "\nweb/fe1 ")
 	f.reportFor("/services/web", 0, "lb1", servedFe1, otherHost)
 	f.want("why web/fe1", 0, "registered as")
 	f.want("applied web/fe1", 0, "serves it")
-	f.want("drain web/fe1", 0, "/services/web/fe1: drained")
+	f.want("drain web/fe1", 0, "web/fe1: drained")
 	nodetest.Remove(t, f.Client, "/services/web/fe1")
-	f.want("undrain web/fe1", 0, "/services/web/fe1: undrained")
+	f.want("undrain web/fe1", 0, "web/fe1: undrained")
 
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
 	f.want("drain /web/fe1", 0, "nothing is registered at /web/fe1")
@@ -45,7 +45,7 @@ func TestJoinedHostIsNotGone(t *testing.T) {
 		nodetest.Set(t, f.Client, "/web/color", "blue")
 		f.reportFor("/services/web", 0, "lb1", servedFe1, otherHost)
 		f.want("drain web/fe1", 0)
-		f.want("applied web/fe1 --gone --timeout 1s", exitTimeout, "/services/web/fe1 is not gone")
+		f.want("applied web/fe1 --gone --timeout 1s", exitTimeout, "web/fe1 is not gone")
 	})
 }
 
@@ -116,11 +116,29 @@ func TestStatusOfJoinedBalancer(t *testing.T) {
 	f.want("status", exitUnknown, "1 problem", "1 reporting, 1 silent")
 }
 
-func TestRevokedBalancerIsNamed(t *testing.T) {
+// Each command that a revocation advises succeeds immediately.
+func TestAdviceOfRevocationWorks(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.addMachine("a", pki.Balancer, "lb1", inventory.Online, time.Hour)
-	f.want("machines revoke lb1", 0, `"registry balancers --forget lb1"`)
+	member := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "/etc/haproxy/haproxy.cfg", Prefixes: []string{"/services/web"}}
+	nodetest.Set(t, f.Client, member.Key(dirs.Reports), member.Text())
+	f.reportFor("/services/web", 0, "lb1", servedFe1)
+	f.addMachine("b", pki.Balancer, "stopped-lb", inventory.Offline, time.Hour)
+	f.addMachine("c", pki.Node, "stopped-node", inventory.Offline, time.Hour)
+	f.addMachine("d", pki.Forget, "pod-without-token", inventory.Online, time.Hour)
+	nodetest.Set(t, f.Client, "/_access/machines/sync:pod:e", `{"id":"e","role":"sync","name":"pod","token":"k3v7qa2m"}`)
+	nodetest.Set(t, f.Client, "/_access/tokens/k3v7qa2m", `{"id":"k3v7qa2m","role":"sync"}`)
+	for name, want := range map[string]int{"lb1": 1, "stopped-lb": 0, "stopped-node": 0, "pod": 1, "pod-without-token": 0} {
+		advice := f.want("machines revoke "+name, 0)
+		commands := quotedCommand.FindAllStringSubmatch(advice, -1)
+		if len(commands) != want {
+			t.Errorf("want %d commands: %s", want, advice)
+		}
+		for _, command := range commands {
+			f.want(command[1], 0)
+		}
+	}
 }
 
 // A host that has just been started is not ready yet. Advice is for a wait that has failed.

@@ -75,7 +75,19 @@ func (f *keyFlags) client(app *cli) (*client.Client, error) {
 	app.connection = &settings.Connection{
 		Endpoints: f.endpoints, HasEndpoints: hasEndpoints, TLS: f.tls, TokenFile: f.tokenFile, Variable: token,
 	}
+	app.warnOfIgnoredToken(*app.connection)
 	return f.connect(app, *app.connection)
+}
+
+// warnOfIgnoredToken tells somebody who tries a token on a joined machine that the command has the machine's rights instead.
+func (app *cli) warnOfIgnoredToken(c settings.Connection) {
+	if c.Variable == "" || c.TLS.Cert == "" || !isTerminal(app.stderr) {
+		return
+	}
+	why := settings.Connection{Endpoints: c.Endpoints, HasEndpoints: c.HasEndpoints, Variable: c.Variable}.WhyIgnored()
+	if why != "" {
+		fmt.Fprintf(app.stderr, "Warning:  using this machine's certificate, and not ROLLCALL_TOKEN: %s\n", why)
+	}
 }
 
 func (f *keyFlags) connect(app *cli, connection settings.Connection) (*client.Client, error) {

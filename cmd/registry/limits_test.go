@@ -18,12 +18,12 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// limitRow is a row of the table in docs/limits.md.
+// limitRow is a row of the table in docs/reference/limits.md.
 var limitRow = regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\| `--([a-z-]+)` \\| `([0-9]+)` \\|")
 
-// docs/limits.md has the flags, their defaults, and the names that the metrics have for them.
+// docs/reference/limits.md has the flags, their defaults, and the names that the metrics have for them.
 func TestLimitsDocument(t *testing.T) {
-	text, err := os.ReadFile("../../docs/limits.md")
+	text, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,14 +40,14 @@ func TestLimitsDocument(t *testing.T) {
 	real := map[string]string{}
 	flags.VisitAll(func(f *pflag.Flag) { real[f.Name] = f.DefValue })
 	if diff := cmp.Diff(documented, real); diff != "" {
-		t.Errorf("docs/limits.md (-) against the flags (+):\n%s", diff)
+		t.Errorf("docs/reference/limits.md (-) against the flags (+):\n%s", diff)
 	}
 }
 
 // The limits of the document are those of the metrics.
 func TestLimitsHaveSeries(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../docs/limits.md")
+	text, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestLimitsHaveSeries(t *testing.T) {
 	slices.Sort(documented)
 	slices.Sort(exposed)
 	if diff := cmp.Diff(documented, exposed); diff != "" {
-		t.Errorf("docs/limits.md (-) against /metrics (+):\n%s", diff)
+		t.Errorf("docs/reference/limits.md (-) against /metrics (+):\n%s", diff)
 	}
 }
 

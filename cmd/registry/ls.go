@@ -30,9 +30,13 @@ func newLsCommand(app *cli) *cobra.Command {
 			if len(resp.Omitted) > 0 && opts.Recursive {
 				fmt.Fprintln(app.stderr, "Warning: not listed, because access is denied:", text.Printable(strings.Join(resp.Omitted, ", ")))
 			}
-			return flags.print(app.stdout, resp, func(w io.Writer, resp *client.Response) error {
+			err = flags.print(app.stdout, resp, func(w io.Writer, resp *client.Response) error {
 				return printListing(w, resp.Node, slash)
 			})
+			if len(args) == 0 && !flags.json && isTerminal(app.stdout) {
+				fmt.Fprintln(app.stderr, `Hint:   ls lists keys. For your site, try "registry status", "registry hosts" or "registry route ls".`)
+			}
+			return err
 		}),
 	}
 	cmd.Flags().BoolVar(&opts.Sorted, "sort", false, "sort the result")

@@ -39,13 +39,21 @@ func (app *cli) writeManual(dir string) error {
 	if err := doc.GenManTree(root, header, pages); err != nil {
 		return fmt.Errorf("failed to write manual pages: %w", err)
 	}
-	if err := root.GenBashCompletionFileV2(filepath.Join(completions, "registry.bash"), true); err != nil {
+	if err := writeCompletions(root, completions); err != nil {
 		return err
 	}
-	if err := root.GenZshCompletionFile(filepath.Join(completions, "_registry")); err != nil {
+	root.Use = "rollcall" // The packages have a link with this name, and shells load completions by name.
+	return writeCompletions(root, completions)
+}
+
+func writeCompletions(root *cobra.Command, dir string) error {
+	if err := root.GenBashCompletionFileV2(filepath.Join(dir, root.Name()+".bash"), true); err != nil {
 		return err
 	}
-	return root.GenFishCompletionFile(filepath.Join(completions, "registry.fish"), true)
+	if err := root.GenZshCompletionFile(filepath.Join(dir, "_"+root.Name())); err != nil {
+		return err
+	}
+	return root.GenFishCompletionFile(filepath.Join(dir, root.Name()+".fish"), true)
 }
 
 // sourceDate is the date of the pages: that of the source where a package is made from it, so that the same source gives

@@ -88,6 +88,11 @@ func TestCompletions(t *testing.T) {
 		if text := readFile(t, filepath.Join(dir, "completions", name)); got.code != 0 || got.stdout == "" || got.stdout != text {
 			t.Errorf("%s differs from what \"registry completion %s\" prints: %s", name, shell, got.stderr)
 		}
+		second := strings.ReplaceAll(name, "registry", "rollcall")
+		text := readFile(t, filepath.Join(dir, "completions", second))
+		if !strings.Contains(text, "completion for rollcall") && !strings.Contains(text, "completion V2 for rollcall") {
+			t.Errorf("%s is not for rollcall:\n%.300s", second, text)
+		}
 	}
 	eachCommand(func(words []string, cmd *cobra.Command) {
 		offered := func(word string) string {

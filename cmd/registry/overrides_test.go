@@ -1,11 +1,15 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"rollcall/internal/base/text"
 	"rollcall/internal/cli/settings"
+	"rollcall/internal/security/tlsfiles/tlstest"
 )
 
 // splitLine returns the variables and the arguments of a line as a shell has it.
@@ -105,5 +109,30 @@ func TestQueueIgnoresTheVariablesOfAGroup(t *testing.T) {
 	got := newFleet(t).runWithVariables("ROLLCALL_SERVICE=web ROLLCALL_PORT=80 hooks --queue q --drain-timeout 0")
 	if !strings.Contains(got.stderr, "must be positive") { // That is checked last.
 		t.Errorf("%+v", got)
+	}
+}
+
+// Somebody who tries a CI job's secret on a node must not take the node's rights for the token's. A script gets no warning.
+func TestWarnsOfIgnoredToken(t *testing.T) {
+	t.Parallel()
+	pair := tlstest.NewCA(t, "ca").Issue(t, tlstest.Cert{})
+	pem := filepath.Join(t.TempDir(), "pair.pem")
+	if err := os.WriteFile(pem, append(pair.Cert, pair.Key...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		token                    string
+		isTerminal, wantsWarning bool
+	}{{"abc", true, true}, {"abc", false, false}, {"", true, false}} {
+		var stderr strings.Builder
+		env := testEnv([]string{"ls", "--endpoints=https://127.0.0.1:1", "--rounds=1", "--cert", pem, "--key", pem}, "ROLLCALL_TOKEN="+c.token)
+		env.stderr = &stderr
+		if c.isTerminal {
+			env.stderr = text.NewTerminal(&stderr)
+		}
+		run(t.Context(), env)
+		if strings.Contains(stderr.String(), "certificate, and not ROLLCALL_TOKEN: it is not from") != c.wantsWarning {
+			t.Errorf("%+v: %s", c, &stderr)
+		}
 	}
 }

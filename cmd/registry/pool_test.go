@@ -48,14 +48,15 @@ func TestPool(t *testing.T) {
 		}
 		f.put(name, 0, r)
 	}
-	want := strings.NewReplacer("UNTIL", until.Format(time.RFC3339), "SINCE", until.Add(-time.Hour).Format(time.RFC3339)).Replace(`HOST        ADDRESS        STATE     WEIGHT  LEFT  SERVED BY                           NOTE
+	times := strings.NewReplacer("UNTIL", until.Format(time.RFC3339), "SINCE", until.Add(-time.Hour).Format(time.RFC3339))
+	want := times.Replace(`HOST        ADDRESS        STATE     WEIGHT  LEFT  SERVED BY               NOTE
 fe1         10.0.1.1:8080  up        100     2h    all 4
-fe2         10.0.1.2:8080  up        50      2h    all but lb4 haproxy.cfg
-fe3         10.0.1.3:8080  drain     100     2h    lb4 haproxy.cfg (still 2 sessions)  drained by anna@admin1 until UNTIL, since SINCE
-fe5         -              rejected  -       2h    -                                   bad_syntax
+fe2         10.0.1.2:8080  up        50      2h    all but lb4
+fe3         10.0.1.3:8080  drain     100     2h    lb4 (still 2 sessions)  drained by anna@admin1 until UNTIL, since SINCE
+fe5         -              rejected  -       2h    -                       bad_syntax
 fe6         10.0.1.6:80    up        100     2h    -
-fe7         10.0.1.7:8080  held      -       -     all but lb4 haproxy.cfg
-fe8         -              gone      -       -     -                                   drained by an operator
+fe7         10.0.1.7:8080  held      -       -     all but lb4
+fe8         -              gone      -       -     -                       drained by an operator
 zone-b/fe4  [::1]:80       up        100     2h    -
 `)
 	for _, name := range []string{"/services/web", "services/web", "www"} {
@@ -122,8 +123,8 @@ func TestPoolAt(t *testing.T) {
 	f.report("lb1")
 	nodetest.Set(t, f.Client, "/frontends/fe1", "10.0.1.2:80")
 	nodetest.Set(t, f.Client, "/frontends/fe2", "10.0.1.3:80")
-	const want = `HOST  ADDRESS      STATE  WEIGHT  LEFT  SERVED BY        NOTE
-fe1   10.0.1.1:80  up     100     -     lb1 haproxy.cfg
+	const want = `HOST  ADDRESS      STATE  WEIGHT  LEFT  SERVED BY  NOTE
+fe1   10.0.1.1:80  up     100     -     lb1
 `
 	if got := f.pool("frontends", "--at", then); got.stdout != want {
 		t.Errorf("%s%s", got.stdout, got.stderr)

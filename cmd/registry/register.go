@@ -113,7 +113,8 @@ Below /etc/rollcall, that also holds for a restart.`,
 	registerService(cmd.Flags(), &f.Settings)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory of service files, such as /etc/rollcall/register.d")
 	cmd.Flags().BoolVar(&f.checkOnly, "check-config", false, "validate the flags and the files of --dir, and exit")
-	cmd.Flags().BoolVar(&f.docker, "docker", false, "register containers labelled rollcall.service, from DOCKER_HOST or the default socket; see docs/docker.md")
+	cmd.Flags().BoolVar(&f.docker, "docker", false,
+		"register containers labelled rollcall.service, from DOCKER_HOST or the default socket; see docs/guides/docker.md")
 	cmd.Flags().StringVar(&f.stopSignal, "stop-signal", "SIGTERM", "signal that stops COMMAND, like STOPSIGNAL of its image")
 	cmd.Flags().StringVar(&f.metricsListen, "metrics-listen", "", "HOST:PORT for /metrics and /status")
 	cmd.Flags().StringVar(&f.Cloud, "cloud", "", "cloud to watch for termination notices: aws, gcp, azure or auto")

@@ -29,7 +29,7 @@ empty. Indexes are kept, and TTLs restart.
 Do not restore into a running cluster: keys removed more than a day ago would return.
 See docs/backup.md.`,
 		Example: "  registry restore /var/backups/rollcall --data-dir /var/lib/rollcall/registry",
-		Args:    fileArg,
+		Args:    countArgs(1, 1, "file required"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dir == "" && !dryRun {
 				return &usageError{cmd: cmd, err: errors.New("--data-dir required")}

@@ -61,13 +61,14 @@ func run(ctx context.Context, env environment) int {
 	root.SetErr(env.stderr)
 	defer func() { app.logQueue.Close() }()
 	cmd, err := root.ExecuteContextC(ctx)
-	err = app.withConnectionHint(err)
+	err = app.withConnectionHint(withPlainRefusals(cmd, err))
 	return report(app.logStream(cmd), withHint(cmd, env.args, err))
 }
 
-// The groups of subcommands in the help.
+// The groups of subcommands in "registry help all".
 const (
 	groupSetup   = "setup"
+	groupPublish = "publish"
 	groupInspect = "inspect"
 	groupDeploy  = "deploy"
 	groupRun     = "run"
@@ -103,7 +104,8 @@ or an instance ID. A duration is 15s, 5m, 2h or a number of seconds. Each flag c
 set in the environment, such as --data-dir by ROLLCALL_DATA_DIR; the command line wins.
 On a laptop or in CI, set ROLLCALL_TOKEN to a token from "registry token create".
 
-The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
+The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/. The packages
+also install this program as rollcall.`,
 		Example: `  registry status
   registry hosts web
   registry drain vm4 --wait 1m`,
@@ -123,6 +125,7 @@ The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
 	addCommands(root, app)
 	applyConventions(root)
 	declareOverrides(root)
+	shortenHelp(root)
 	for _, c := range root.Commands() {
 		if c.ValidArgsFunction == nil {
 			c.ValidArgsFunction = cobra.NoFileCompletions // Shells would offer files where no argument is wanted.
@@ -135,23 +138,23 @@ The docs/ pages that the help names are in /usr/share/doc/rollcall/docs/.`,
 func addCommands(root *cobra.Command, app *cli) {
 	root.AddGroup(
 		&cobra.Group{ID: groupSetup, Title: "Set up a cluster:"},
+		&cobra.Group{ID: groupPublish, Title: "Publish a site:"},
 		&cobra.Group{ID: groupInspect, Title: "Inspect and troubleshoot:"},
 		&cobra.Group{ID: groupDeploy, Title: "Deploy and maintain hosts:"},
 		&cobra.Group{ID: groupRun, Title: "Run a daemon:"},
 		&cobra.Group{ID: groupData, Title: "Back up and migrate:"},
 		&cobra.Group{ID: groupKeys, Title: "Read and write keys, as with etcdctl:"},
 	)
-	addGroup(root, groupSetup, newClusterInitCommand(app), newJoinCommand(app), newTokenCommand(app), newMachinesCommand(app), newDemoCommand(app),
-		newConfigCommand(app))
+	addGroup(root, groupSetup, newClusterInitCommand(app), newJoinCommand(app), newTokenCommand(app), newMachinesCommand(app))
+	addGroup(root, groupPublish, newHTTPSCommand(app), newRouteCommand(app), newServiceCommand(app))
 	addGroup(root, groupInspect, newStatusCommand(app), newServicesCommand(app), newHostsCommand(app), newPoolCommand(app), newWhyCommand(app),
 		newMembersCommand(app), newBalancersCommand(app), newUICommand(app), newHealthcheckCommand(app))
-	addGroup(root, groupDeploy, newDrainCommand(app), newUndrainCommand(app), newAppliedCommand(app), newRouteCommand(app),
-		newServiceCommand(app), newHTTPSCommand(app))
-	addGroup(root, groupRun, newServeCommand(app), newRegisterCommand(app), newLbsyncCommand(app), newHooksCommand(app))
+	addGroup(root, groupDeploy, newDrainCommand(app), newUndrainCommand(app), newAppliedCommand(app))
+	addGroup(root, groupRun, newServeCommand(app), newRegisterCommand(app), newLbsyncCommand(app), newHooksCommand(app), newConfigCommand(app))
 	addGroup(root, groupData, newBackupCommand(app), newRestoreCommand(app), newImportCommand(app))
 	addGroup(root, groupKeys, newGetCommand(app), newSetCommand(app), newMkCommand(app), newUpdateCommand(app), newLsCommand(app),
 		newMkdirCommand(app), newRmCommand(app), newWatchCommand(app))
-	root.AddCommand(newVersionCommand(app), newManCommand(app))
+	root.AddCommand(newDemoCommand(app), newVersionCommand(app), newManCommand(app))
 }
 
 func addGroup(root *cobra.Command, group string, commands ...*cobra.Command) {

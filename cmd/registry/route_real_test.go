@@ -59,7 +59,7 @@ func (f routedFleet) wantAnswer(hostAndPath, want string) {
 func TestRouteWaitEndsWhenAllBalancersServe(t *testing.T) {
 	t.Parallel()
 	f := newRoutedFleet(t, "blue")
-	f.want("route set shop.test blue --wait 30s", 0, "lb1 pools.cfg: serves blue", "lb2 pools.conf: serves blue", "To undo: registry route rm shop.test")
+	f.want("route set shop.test blue --wait 30s", 0, "lb1: serves blue", "lb2: serves blue", "To undo: registry route rm shop.test")
 	f.wantAnswer("shop.test/", "blue")
 
 	routetest.AddHost(t, f.Client, "green", "one") // No load balancer has this service yet.
@@ -69,7 +69,7 @@ func TestRouteWaitEndsWhenAllBalancersServe(t *testing.T) {
 	}
 	f.want("route set shop.test/api blue=100 green=0 --wait 30s", 0)
 	f.wantAnswer("shop.test/api/x", "blue")
-	f.want("route ls", 0, "shop.test/api  blue=100 green=0  operator  lb1 pools.cfg, lb2 pools.conf\n")
+	f.want("route ls", 0, "shop.test/api  blue=100 green=0  operator  lb1, lb2\n")
 
 	nodetest.Eventually(t, "[lb1 pools.cfg lb2 pools.conf]", func() string { // Reports about hosts are written on their own.
 		var e routes.Explanation
@@ -80,7 +80,7 @@ func TestRouteWaitEndsWhenAllBalancersServe(t *testing.T) {
 	})
 	f.want("why https://Shop.test:8443/api/x?y=1", 0, "route shop.test/api -> blue=100 green=0\n  blue gets 100% of the clients\n    one 127.0.0.2:")
 
-	undo := f.want("route rm shop.test/api --wait 30s", 0, "lb1 pools.cfg: has removed the route", "lb2 pools.conf: has removed the route")
+	undo := f.want("route rm shop.test/api --wait 30s", 0, "lb1: has removed the route", "lb2: has removed the route")
 	f.wantAnswer("shop.test/api/x", "green")
 	_, undo, _ = strings.Cut(undo, "To undo: registry ")
 	f.want(undo, 0)
@@ -93,7 +93,8 @@ func TestRouteWaitNeedsEveryLbsync(t *testing.T) {
 	f.want("route set shop.test blue --wait 30s", 0)
 	f.want("route set other.test green --wait 30s", 0)
 	f.lbsyncs[1].Stop(t, syscall.SIGKILL)
-	f.want("route set shop.test green --wait 2s", exitTimeout, "lb2 pools.conf: its lbsync has not confirmed", "To undo: registry route set shop.test blue")
+	f.want("route set shop.test green --wait 2s", exitTimeout, "lb2: its lbsync has not confirmed",
+		"To undo: registry route set shop.test blue")
 	if got := f.balancers[1].Get(t.Context(), "shop.test/"); got != "blue" {
 		t.Errorf("nginx answers %q without its lbsync", got)
 	}

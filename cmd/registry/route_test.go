@@ -206,7 +206,7 @@ func TestRouteWait(t *testing.T) {
 		"previous target and old workers": {"3s", func(w *routeWait) {
 			w.answer(lb1, "blue", none)
 			w.answer(lb2, "green", route.Fault{Reason: route.OldWorkers})
-		}, exitTimeout, []string{"lb1 lb.cfg: still has blue", "lb2 lb.cfg: an old worker", "To undo: registry route set a.test blue --wait=3s"}},
+		}, exitTimeout, []string{"lb1: still has blue", "lb2: an old worker", "To undo: registry route set a.test blue --wait=3s"}},
 		"silent": {"3s", func(w *routeWait) {
 			nodetest.Remove(w.t, w.Client, reports.Routes.Key(reportRoot, lb2.Header))
 			w.answer(lb1, "green", none)
@@ -272,7 +272,7 @@ func TestRouteNeedsOnlyItsOwnKeys(t *testing.T) {
 	for _, c := range [][2]string{{"set a.test blue", "blue"}, {"rm a.test", ""}} {
 		w := f.startWait("route " + c[0] + " --wait 30s" + token).asked()
 		w.answer(router("lb1"), c[1], route.Fault{})
-		w.ends(0, "lb1 lb.cfg: ")
+		w.ends(0, "lb1: ")
 	}
 }
 
@@ -287,22 +287,22 @@ func TestWhyURL(t *testing.T) {
 	nodetest.Set(t, f.Client, "/_routes/a.test", "idle")
 	nodetest.Set(t, f.Client, "/_routes/a.test:api", "blue=10 idle=90")
 	nodetest.Set(t, f.Client, "/_routes/from_hosts/c.test", "gone")
-	const want = `lb1 lb.cfg, lb2 lb.cfg: route a.test/api -> blue=10 idle=90
+	const want = `lb1, lb2: route a.test/api -> blue=10 idle=90
   blue gets 100% of the clients
   service idle has no healthy host
-lb3 lb.cfg: 503 from route a.test -> idle
+lb3: 503 from route a.test -> idle
   service idle has no healthy host
   route a.test/api would match, but is refused: routes in lbsync.yaml does not allow service blue for this name
-lb4 lb.cfg: no route matches; the load balancer's own configuration decides
+lb4: no route matches; the load balancer's own configuration decides
   route a.test/api would match, but is refused: routes in lbsync.yaml does not list the domain
   route a.test would match, but is refused: routes in lbsync.yaml does not list the domain
-lb5 lb.cfg: unknown: its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget lb5.00000005"
+lb5: unknown: its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget lb5.00000005"
 Your own rules in a load balancer's configuration win over routes, and are not shown.
 `
 	if got := f.want("why https://a.test/api/x", 0); got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
-	f.want("why HTTP://A.test/%61pi", 0, "lb3 lb.cfg: 503 from route a.test -> idle")
+	f.want("why HTTP://A.test/%61pi", 0, "lb3: 503 from route a.test -> idle")
 	f.want("why http://a.test:80/apix --json", 0, `"route":"a.test","target":"idle","unavailable":true`)
 	waiting := router("lb1")
 	waiting.Problems = []route.State{{Name: "c.test", Fault: route.Fault{Reason: route.AwaitsHost, Detail: "gone"}}}

@@ -85,6 +85,6 @@ func TestGossipSettingsAreChecked(t *testing.T) {
 		}
 	}
 	if registry.MaxTag != 31 {
-		t.Error("docs/replication.md speaks of 31 tags")
+		t.Error("docs/design/replication.md speaks of 31 tags")
 	}
 }

@@ -14,7 +14,7 @@ func newSetCommand(app *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "set KEY [VALUE]",
 		Aliases:    []string{"put"},
-		SuggestFor: []string{"kv", "add", "write"},
+		SuggestFor: []string{"kv", "write"},
 		Short:      "Set a key to VALUE or to standard input",
 		Example:    "  registry set /services/web/vm4 10.0.0.4:8080 --ttl 15s",
 	}

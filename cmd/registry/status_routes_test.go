@@ -92,7 +92,7 @@ func TestStatusOfManyRoutes(t *testing.T) {
 	f.want("status", exitDegraded, "No load balancer takes routes")
 	member := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "/etc/haproxy/haproxy.cfg", Prefixes: []string{"/frontends"}, Routes: true}
 	nodetest.Set(t, f.Client, member.Key(dirs.Reports), member.Text())
-	f.want("status", exitUnknown, "1 problem\n", "lb1 haproxy.cfg does not report its routes")
+	f.want("status", exitUnknown, "1 problem\n", "lb1 does not report its routes")
 
 	f.reportRoutes("lb1")
 	member.Name = "lb2"

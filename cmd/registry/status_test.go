@@ -42,7 +42,7 @@ func TestStatusOfHosts(t *testing.T) {
 	f.want("status", 0, "no load balancer reports", "1 no balancer")
 	f.report("lb1", servedFe1, otherHost)
 	f.want("status", 0, "1 reporting (lb1)", "1 ok", "2 up")
-	f.want("hosts x", 0, "/frontends/fe1  10.0.1.1:8080  up     lb1 haproxy.cfg")
+	f.want("hosts x", 0, "/frontends/fe1  10.0.1.1:8080  up     lb1")
 
 	f.want("drain fe2", 0)
 	f.report("lb1", servedFe1)
@@ -118,7 +118,7 @@ func TestStatusFitsOnOneScreen(t *testing.T) {
 			f.reportFor(prefix, 0, "lb1")
 		}
 	}
-	screen := f.want("status", exitOutage, "HOSTS\n/services/s49  outage", "\n\nOUTAGE", "registry status --all")
+	screen := f.want("status", exitOutage, "HOSTS\ns49      outage", "\n\nOUTAGE", "registry status --all")
 	if n := strings.Count(screen, "\n"); n > 23 {
 		t.Errorf("%d lines:\n%s", n, screen)
 	}
@@ -127,7 +127,7 @@ func TestStatusFitsOnOneScreen(t *testing.T) {
 			t.Errorf("the unwell service %d is hidden:\n%s", i, screen)
 		}
 	}
-	f.want("status --all", exitOutage, "/services/s48  degraded", "/services/s48/a")
+	f.want("status --all", exitOutage, "s48      degraded", "s48/a")
 	var got status.Status
 	err := json.Unmarshal([]byte(f.want("status --json", exitOutage)), &got)
 	if err != nil || len(got.Services) != services || len(got.Problems) != services+1 {

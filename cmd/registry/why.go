@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -12,7 +10,6 @@ import (
 	"rollcall/internal/cli/overview"
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/ops/routes"
-	"rollcall/registry/client"
 )
 
 func newWhyCommand(app *cli) *cobra.Command {
@@ -33,20 +30,7 @@ services and hosts get the request, or why it gets 503. No request is sent.`,
 			if routes.IsURL(args[0]) {
 				return app.explainRequest(cmd, src, args[0], flags.json)
 			}
-			notes, err := app.history(cmd.Context(), src, snapshot.Name(args[0]))
-			if len(notes) == 0 {
-				if err == nil {
-					err = fmt.Errorf(`no history found for %s; run "registry hosts" for a list`, text.Printable(args[0]))
-				}
-				return err
-			}
-			if err != nil {
-				fmt.Fprintf(app.stderr, "Warning:  %v\n", err)
-			}
-			if flags.json {
-				return json.NewEncoder(app.stdout).Encode(client.History{Notes: notes})
-			}
-			return overview.PrintNotes(app.stdout, notes)
+			return app.explainHost(cmd.Context(), src, snapshot.Name(args[0]), flags.json)
 		}),
 	}
 	registerReports(cmd.Flags(), &flags.reports)
@@ -65,19 +49,17 @@ func (app *cli) explainRequest(cmd *cobra.Command, src snapshot.Source, url stri
 	return printResult(app.stdout, asJSON, explanation, printLine)
 }
 
-// history returns that of the host with a name. Unless exactly one host has it, the name is a top-level key or a drained machine.
-func (app *cli) history(ctx context.Context, src snapshot.Source, name snapshot.Name) ([]client.Note, error) {
-	key, unresolved := src.Resolve(ctx, name)
-	if unresolved != nil {
-		key, _ = name.Key()
+func (app *cli) explainHost(ctx context.Context, src snapshot.Source, name snapshot.Name, asJSON bool) error {
+	history, err := src.History(ctx, name)
+	if history.IsEmpty() {
+		if err == nil {
+			const advice = `"registry hosts" lists the hosts of each service, and "registry why https://DOMAIN/" explains a domain`
+			err = fmt.Errorf("no history found for %s; %s", text.Printable(string(name)), advice)
+		}
+		return err
 	}
-	notes, err := src.Client.Why(ctx, key)
-	switch {
-	case unresolved == nil, errors.Is(unresolved, snapshot.ErrNoHost):
-	case len(notes) == 0:
-		return nil, unresolved
-	default:
-		fmt.Fprintf(app.stderr, "Warning:  showing only %s: %s\n", text.Printable(key), text.Printable(unresolved.Error()))
+	if err != nil {
+		fmt.Fprintf(app.stderr, "Warning:  %v\n", err)
 	}
-	return notes, err
+	return printResult(app.stdout, asJSON, history, overview.PrintHistory)
 }

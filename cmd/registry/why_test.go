@@ -1,6 +1,8 @@
 package main
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,21 +48,81 @@ func TestWhy(t *testing.T) {
 		texts = append(texts, text)
 	}
 	const want = `registered as 10.0.1.1:80, TTL 1m0s (127.0.0.1)
-lb1 haproxy.cfg sends it requests
+lb1 sends it requests
 drained by anna@admin1 (127.0.0.1)
-lb1 haproxy.cfg sends it no new requests
+lb1 sends it no new requests
 undrained (127.0.0.1)
 value changed to 10.0.1.1:81 (127.0.0.1)
 its entry has state down (127.0.0.1)
-lb1 haproxy.cfg sends it requests
+lb1 sends it requests
 drained by the group web (127.0.0.1)
 removed (127.0.0.1)
-lb1 haproxy.cfg still sends it requests
+lb1 still sends it requests
 `
 	if text := strings.Join(texts, ""); text != want {
 		t.Errorf("%s%s", text, got.stderr)
 	}
 	if got := f.why("/frontends/fe2"); got.code != exitFailure || !strings.Contains(got.stderr, "no history found for /frontends/fe2") {
 		t.Errorf("%d: %s", got.code, got.stderr)
+	}
+}
+
+func TestWhyKnowsTheNamesInAccessLogs(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	values := map[string]string{
+		"web/vm4": "10.0.0.4:8000",
+		"api/vm4": `{"addr":"10.0.0.4:8000","weight":50}`,
+		"web/vm5": "[fd00::5]:8000",
+		"web/vm6": `{"addr":"10.0.0.6:8000","loopback":"127.0.0.1"}`,
+		"web/vm7": "10.0.0.4:8001",
+	}
+	for host, value := range values {
+		nodetest.Set(t, f.Client, "/services/"+host, value)
+	}
+	for name, hosts := range map[string][]string{
+		"web/s_10.0.0.4_8000": {"web/vm4"},
+		"api/s_10.0.0.4_8000": {"api/vm4"},
+		"s_10.0.0.4_8001":     {"web/vm7"},
+		"web/s_fd00::5_8000":  {"web/vm5"},
+		"[fd00::5]:8000":      {"web/vm5"},
+		"s_10.0.0.6_8000":     {"web/vm6"},
+		"127.0.0.1:8000":      {"web/vm6"},
+		"s_10.0.0.4_8000":     {"api/vm4", "web/vm4"},
+		"10.0.0.4:8000":       {"api/vm4", "web/vm4"},
+		"vm4":                 {"api/vm4", "web/vm4"},
+	} {
+		got := f.want("why "+name, 0)
+		for host, value := range values {
+			if strings.Contains(got, "registered as "+value) != slices.Contains(hosts, host) {
+				t.Errorf("why %s should show %v:\n%s", name, hosts, got)
+			}
+		}
+	}
+	for _, name := range []string{"s_10.0.0.4_9", "s_10.0.0.4_0", "s_10.0.0.4", "api/s_10.0.0.4_8001", "127.0.0.1:9"} {
+		f.want("why "+name, exitFailure, "no history found for "+name)
+	}
+	f.want("drain api/s_10.0.0.4_8000", 0)
+	if !f.isDrained("/services/api/vm4") || f.isDrained("/services/web/vm4") {
+		t.Error("the drain is not that of the named service")
+	}
+}
+
+func TestWhyOfSeveralServices(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	nodetest.Set(t, f.Client, "/services/web/vm4", "10.0.0.4:8000")
+	nodetest.Set(t, f.Client, "/services/api/vm4", "10.0.0.4:9000")
+	const note = `\[\{"time":"[^"]+","text":"registered as 10.0.0.4:\d+[^"]*","from":"[^"]+"\}\]`
+	for command, want := range map[string]string{
+		"why vm4":            `\S*api/vm4:\n.* registered as 10.0.0.4:9000.*\n\n\S*web/vm4:\n.* registered as 10.0.0.4:8000.*`,
+		"why web/vm4 --json": `\{"notes":NOTE\}`,
+		"why vm4 --json": `\{"notes":\[\],"hosts":\[\{"key":"/services/api/vm4","notes":NOTE\},` +
+			`\{"key":"/services/web/vm4","notes":NOTE\}\]\}`,
+	} {
+		got := f.want(command, 0)
+		if !regexp.MustCompile("^" + strings.ReplaceAll(want, "NOTE", note) + "\n$").MatchString(got) {
+			t.Errorf("%s prints:\n%s", command, got)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"rollcall/internal/base/ownaddr"
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/register/cloud"
@@ -88,7 +89,7 @@ func (a *agentRole) warnOfLostServices() {
 // awaitEntry waits until the registry has a service's own entry, and that is up. The adviser must observe the service's check.
 func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, advice *adviser) error {
 	if a.opts.EntryWait == 0 {
-		a.say("The agent registers %s when its check passes.%s", settings.Key, advice.forFailure())
+		a.say("The agent registers %s when its check passes.%s", dirs.HostName(settings.Key), advice.forFailure())
 		a.warnOfCheck(settings.Key, advice)
 		return nil
 	}
@@ -109,7 +110,7 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 		}
 		if err != nil && !errors.Is(err, agent.ErrNoEntry) && !isTold {
 			isTold = true
-			a.say("Waiting up to %v for %s: %v%s", time.Until(a.upBy).Round(time.Second), s.Key, err, advice.forFailure())
+			a.say("Waiting up to %v for %s: %v%s", time.Until(a.upBy).Round(time.Second), dirs.HostName(s.Key), err, advice.forFailure())
 		}
 		return cmp.Or(a.checkRunning(ctx, a.service()), err)
 	})
@@ -117,11 +118,11 @@ func (a *agentRole) awaitEntry(ctx context.Context, settings agent.Settings, adv
 	case isOutdated:
 		return errOutdated
 	case isWarm:
-		a.say("%s passes its check. It gets traffic once this machine leaves the warm pool.", s.Key)
+		a.say("%s passes its check. It gets traffic once this machine leaves the warm pool.", dirs.HostName(s.Key))
 		a.warnOfCheck(s.Key, advice)
 		return nil
 	case err == nil:
-		a.say("Registered %s as %s.", s.Key, address)
+		a.say("Registered %s as %s.", dirs.HostName(s.Key), address)
 		a.warnOfDrain(ctx, s.Key)
 		a.warnOfCheck(s.Key, advice)
 		return nil

@@ -238,14 +238,14 @@ func (b *balancerRole) sayHowToConnect() {
 		b.say(`This machine has neither HAProxy nor nginx. Install one, as with "%s install haproxy", and repeat this command.`,
 			b.installer())
 		b.say("If its configuration is in another place, run: registry lbsync init%s FILE", b.credentialFlags())
-		b.say("For Traefik or Envoy, see docs/feeds.md.")
+		b.say("For Traefik or Envoy, see docs/guides/feeds.md.")
 	case err != nil || len(settings) == 0:
 		b.say("The load balancer's configuration is unchanged (%v).", b.notFresh)
 		if b.hasSample() {
 			b.say("If that is only the package's sample, delete \"frontend main\" and its backends from haproxy.cfg, and repeat this command.")
 		}
 		b.say("To connect it, run: registry lbsync init%s FILE\nFILE is your haproxy.cfg or nginx.conf.", b.credentialFlags())
-		b.say("Add --routes to publish new services with \"registry route set\". For Traefik or Envoy, see docs/feeds.md.")
+		b.say("Add --routes to publish new services with \"registry route set\". For Traefik or Envoy, see docs/guides/feeds.md.")
 	case b.hasOtherSettings():
 		b.say("%s is unchanged. To use this cluster, set these keys there, and restart lbsync:", b.etc("lbsync.yaml"))
 		b.say("%s%stls: {cacert: %q, cert: %q, key: %q}", setting("name", b.Name), list("endpoints", b.endpoints()), tls.CACert, tls.Cert, tls.Key)

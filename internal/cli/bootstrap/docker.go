@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"rollcall/internal/base/smallfile"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/register/agent"
 	"rollcall/internal/register/docker"
 	"rollcall/internal/security/enroll"
@@ -119,7 +120,7 @@ func (d *dockerRole) start(ctx context.Context) error {
 	}
 	for _, c := range containers {
 		if service := path.Base(path.Dir(c.Key)); !slices.Contains(id.Services, service) {
-			d.say("Warning: %s is not registered. Join again with a token for %s.", c.Key, service)
+			d.say("Warning: %s is not registered. Join again with a token for %s.", dirs.HostName(c.Key), service)
 		} else {
 			advice := labelRemedies(d.file()).observe(&c.Check)
 			err = errors.Join(err, d.awaitEntry(ctx, c, advice))

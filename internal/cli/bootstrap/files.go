@@ -64,7 +64,8 @@ func (m *machine) checkAbsent(paths ...string) error {
 	if paths = slices.DeleteFunc(paths, func(path string) bool { return !exists(path) }); m.hasKey || len(paths) == 0 {
 		return nil
 	}
-	return fmt.Errorf("refusing to overwrite %s; move that away, or continue the set-up by hand (docs/by-hand.md)", strings.Join(paths, ", "))
+	return fmt.Errorf("refusing to overwrite %s; move that away, or continue the set-up by hand (docs/guides/by-hand.md)",
+		strings.Join(paths, ", "))
 }
 
 // checkFlag returns an error if a file of an earlier run lacks the value of a flag. The file stays, so the flag would have no effect.

@@ -111,7 +111,7 @@ func parseAddress(address string) (*url.URL, error) {
 	u, err := url.Parse(nodeurl.Secure(address))
 	if err == nil && u.Scheme == "http" {
 		return nil, fmt.Errorf(`invalid address %.100q: a node with plain HTTP is open, and admits no machines; `+
-			`use "registry register" there (docs/by-hand.md), or the https URL of a secure node`, address)
+			`use "registry register" there (docs/guides/by-hand.md), or the https URL of a secure node`, address)
 	}
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
 		return nil, fmt.Errorf("invalid address %.100q: must be HOST, HOST:PORT or an https URL of a node", address)

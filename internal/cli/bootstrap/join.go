@@ -133,7 +133,8 @@ func (j *joiner) attempt(ctx context.Context, r role) error {
 
 func newJoiner(o JoinOptions) (*joiner, role, error) {
 	if !o.Token.Role.IsMachine() {
-		return nil, nil, fmt.Errorf(`this is an API token for the role %s; create a join token with "registry token create --role host"`, o.Token.Role)
+		const advice = `create a join token with "registry token create --role host --service SERVICE"`
+		return nil, nil, fmt.Errorf("this is an API token for the role %s; %s", o.Token.Role, advice)
 	}
 	j := &joiner{opts: o}
 	for _, address := range o.Nodes {
@@ -269,7 +270,8 @@ func (j *joiner) try(ctx context.Context) (*enroll.Answer, error) {
 	}
 	view.Prefer(j.network)
 	if _, err = j.request().Try(ctx, view.Endpoints()); errors.Is(err, enroll.ErrUnreachable) {
-		err = fmt.Errorf(`the nodes advertise addresses that do not work from this machine (see docs/network.md#several-networks): %w`, err)
+		err = fmt.Errorf(`the nodes advertise addresses that do not work from this machine `+
+			`(see docs/reference/network.md#several-networks): %w`, err)
 	}
 	return view, err
 }

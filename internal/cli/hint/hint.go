@@ -1,4 +1,4 @@
-// Package hint knows what people mean by commands that they have guessed, or know from Consul, kubectl, Kamal and systemctl.
+// Package hint knows what people mean by commands that they have guessed, or know from Consul, kubectl, Kamal, Heroku and others.
 // It is asked only after a command has failed, so no row can change what a command does.
 package hint
 
@@ -22,6 +22,9 @@ var placeholder = regexp.MustCompile(`[A-Z]{2,}`)
 
 // For returns the hint for the words of a command line, without its flags.
 func For(words []string) (Hint, bool) {
+	if len(words) > 0 { // Heroku writes domains:add.
+		words = slices.Concat(strings.Split(words[0], ":"), words[1:])
+	}
 	for _, g := range guesses {
 		values, matches := match(g.pattern, words)
 		if !matches {
@@ -29,12 +32,13 @@ func For(words []string) (Hint, bool) {
 		}
 		fill := func(name string) string {
 			if value, isGiven := values[name]; isGiven {
-				return text.ShellWord(value)
+				return text.Printable(text.ShellWord(value))
 			}
 			return name
 		}
 		command := placeholder.ReplaceAllStringFunc(g.command, fill)
-		return Hint{Command: command, Note: g.note}, true
+		note := placeholder.ReplaceAllStringFunc(g.note, fill)
+		return Hint{Command: command, Note: note}, true
 	}
 	return Hint{}, false
 }
@@ -47,7 +51,7 @@ func match(pattern string, words []string) (map[string]string, bool) {
 		switch {
 		case i == len(words):
 			return values, strings.HasPrefix(part, "[")
-		case name == "SERVICE" && !pool.IsServiceName(words[i]):
+		case !fits(name, words[i]):
 			return nil, false
 		case name != "":
 			values[name] = words[i]
@@ -56,4 +60,17 @@ func match(pattern string, words []string) (map[string]string, bool) {
 		}
 	}
 	return values, true
+}
+
+// fits reports whether a word can stand for a placeholder.
+func fits(name, word string) bool {
+	switch name {
+	case "SERVICE":
+		return pool.IsServiceName(word)
+	case "DOMAIN":
+		return strings.Contains(word, ".")
+	case "WORD":
+		return !strings.HasPrefix(word, "/")
+	}
+	return true
 }

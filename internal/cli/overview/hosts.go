@@ -33,6 +33,9 @@ type Host struct {
 	Note     string `json:"note,omitempty"`
 	// Check is why its health check has failed.
 	Check string `json:"check,omitempty"`
+
+	// These are Key and ServedBy for people.
+	name, servedBy string
 }
 
 // NewHosts converts the hosts of the service with a prefix.
@@ -41,7 +44,8 @@ func NewHosts(prefix string, hosts []hoststate.Summary) []Host {
 	for i, h := range hosts {
 		all[i] = Host{
 			Key: path.Join(prefix, h.Name), Service: prefix, Address: h.Addr, Machine: h.Machine, State: h.Word(), Traffic: h.Traffic, Weight: h.Weight,
-			Zone: h.Zone, TTL: int64(h.Left / time.Second), Drained: h.IsDrained, ServedBy: h.ServedBy, Note: noteOf(h), Check: h.Check,
+			Zone: h.Zone, TTL: int64(h.Left / time.Second), Drained: h.IsDrained, ServedBy: h.ServedByFull, Note: noteOf(h), Check: h.Check,
+			servedBy: h.ServedBy,
 		}
 	}
 	return all
@@ -70,7 +74,10 @@ func Hosts(snap *snapshot.Snapshot, name string) ([]Host, error) {
 	}
 	all := []Host{}
 	for _, one := range services {
-		all = append(all, NewHosts(one.Prefix, one.Hosts)...)
+		for i, h := range NewHosts(one.Prefix, one.Hosts) {
+			h.name = one.HostLabel(one.Hosts[i].Name)
+			all = append(all, h)
+		}
 	}
 	return all, nil
 }
@@ -79,13 +86,35 @@ func Hosts(snap *snapshot.Snapshot, name string) ([]Host, error) {
 func PrintHosts(w io.Writer, hosts []Host) error {
 	rows := [][]string{{"HOST", "ADDRESS", "STATE", "SERVED BY", "NOTE"}}
 	for _, h := range hosts {
-		rows = append(rows, []string{h.Key, h.Address, h.State, h.ServedBy, withCheck(h.Note, h.Check)})
+		rows = append(rows, []string{h.name, h.Address, h.State, h.servedBy, withCheck(h.Note, h.Check)})
 	}
 	return text.PrintTable(w, rows)
 }
 
-// PrintNotes prints a line for each note in the history of a host.
-func PrintNotes(w io.Writer, notes []client.Note) error {
+// PrintHistory prints a line for each note. Each of several hosts has a paragraph under its key.
+func PrintHistory(w io.Writer, history snapshot.History) error {
+	if err := printNotes(w, history.Notes); err != nil {
+		return err
+	}
+	for i, host := range history.Hosts {
+		heading := text.Printable(host.Key) + ":"
+		if i > 0 || len(history.Notes) > 0 {
+			heading = "\n" + heading
+		}
+		if len(host.Notes) == 0 {
+			heading += " no history found"
+		}
+		if _, err := fmt.Fprintln(w, heading); err != nil {
+			return err
+		}
+		if err := printNotes(w, host.Notes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func printNotes(w io.Writer, notes []client.Note) error {
 	for _, n := range notes {
 		from := ""
 		if n.From != "" {

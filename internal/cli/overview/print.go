@@ -10,7 +10,6 @@ import (
 
 	"rollcall/internal/base/text"
 	"rollcall/internal/fleet/status"
-	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
 	"rollcall/internal/model/pki"
 	"rollcall/internal/security/enroll"
@@ -36,7 +35,7 @@ func PrintServices(w io.Writer, services []*status.Service) error {
 		if s.Reporting < s.Balancers {
 			balancers = fmt.Sprintf("%d of %d", s.Reporting, s.Balancers)
 		}
-		rows = append(rows, []string{s.Prefix, words(healthOf(s)), balancers, s.Requests, s.Errors, text.Counts(s.Hosts, hoststate.WordUp)})
+		rows = append(rows, []string{s.Of.Label(), words(healthOf(s)), balancers, s.Requests, s.Errors, text.Counts(s.Hosts, hoststate.WordUp)})
 	}
 	return text.PrintTable(w, rows)
 }
@@ -214,7 +213,7 @@ func (s screen) printServices(w io.Writer, room int) error {
 	err := PrintServices(w, sorted[:shown])
 	var rest leftOut
 	for _, one := range sorted[shown:] {
-		rest.add(dirs.ServiceName(one.Prefix), one.Health)
+		rest.add(one.Of.Label(), one.Health)
 	}
 	rest.print(w, len(sorted), sorted[0].Health == sorted[len(sorted)-1].Health, "registry services")
 	return err
@@ -295,8 +294,8 @@ func printIncident(w io.Writer, incident *status.Incident, all bool) {
 	}
 	for _, other := range related {
 		line(other.Role+":", other.Text)
-		if all && other.Advice() != incident.Advice() {
-			line("", "-> "+other.Advice())
+		if all && other.Action != incident.Action {
+			line("", "-> "+other.Action)
 		}
 	}
 	if more := len(incident.Related) - len(related); more > 0 {

@@ -11,6 +11,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/fleet/wait"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/route"
 	"rollcall/internal/ops/routes"
 )
@@ -65,7 +66,7 @@ func (s screen) printRoutes(w io.Writer, room int) error {
 func PrintRoutes(w io.Writer, all []status.RouteState) error {
 	rows := [][]string{{"NAME", "TARGET", "ORIGIN", "LOAD BALANCERS", "PROBLEMS"}}
 	for _, s := range all {
-		rows = append(rows, []string{string(s.Name), s.Target.String(), originOf(s), strings.Join(s.Balancers, ", "), foldProblems(s.Problems)})
+		rows = append(rows, []string{string(s.Name), s.Target.String(), originOf(s), reports.JoinNames(s.Balancers), foldProblems(s.Problems)})
 	}
 	return text.PrintTable(w, rows)
 }
@@ -93,7 +94,7 @@ func foldProblems(problems []status.RouteFault) string {
 		if balancers[sentence] == nil {
 			sentences = append(sentences, sentence)
 		}
-		balancers[sentence] = append(balancers[sentence], p.Balancer)
+		balancers[sentence] = append(balancers[sentence], p.Balancer.String())
 	}
 	for i, sentence := range sentences {
 		if names := strings.Join(balancers[sentence], ", "); names != "" {

@@ -35,7 +35,7 @@ var NotInFile = []string{fileFlag, "check-config", "resync", "help"}
 // AddFile gives a command a configuration file.
 func AddFile(cmd *cobra.Command) {
 	annotate(cmd, hasConfigFile, "")
-	annotate(cmd, keysHint, `see "registry config" or docs/configuration.md for all keys`)
+	annotate(cmd, keysHint, `see "registry config" or docs/reference/configuration.md for all keys`)
 	cmd.Flags().String(fileFlag, "", "path of a YAML file with settings; flags and environment variables override it (default none)")
 }
 

@@ -13,7 +13,8 @@ import (
 	"rollcall/registry/httpapi"
 )
 
-// Rules say which keys a caller may write. The bounds here say how much, for everybody but administrators. docs/limits.md lists them.
+// Rules say which keys a caller may write. The bounds here say how much, for everybody but administrators.
+// docs/reference/limits.md lists them.
 
 const (
 	// maxValue is the size of the largest value in [smallDirs].
@@ -106,6 +107,6 @@ func (c *caller) needsTTL(key registry.Key) bool {
 }
 
 func (c *caller) beyondBounds(format string, args ...any) error {
-	cause := fmt.Sprintf("for %s, %s; see docs/limits.md#roles", c, fmt.Sprintf(format, args...))
+	cause := fmt.Sprintf("for %s, %s; see docs/reference/limits.md#roles", c, fmt.Sprintf(format, args...))
 	return &registry.Error{Code: registry.CodeLimit, Cause: cause}
 }

@@ -219,7 +219,7 @@ func (c *caller) checkPatterns(w httpapi.Write) error {
 	}
 	why = c.refusal("writing "+string(w.Key), "a rule whose keys match it, or the role "+roleAdmin)
 	if c.enrolled != nil && w.Key.IsBelow(dirs.Drains) {
-		why = fmt.Errorf(`%w; for deploys, use a token from "registry token create --role deployer"`, why)
+		why = fmt.Errorf(`%w; for deploys, use a token from "registry token create --role deployer --service SERVICE"`, why)
 	}
 	_, _, isQuestion := drain.ParseQuestion(string(w.Key))
 	if (isAboutCheck || isQuestion && w.Key.IsBelow(dirs.Drains)) && len(c.roles) > 0 {

@@ -64,7 +64,7 @@ func TestHostsOnlyCreateRoutes(t *testing.T) {
 	}
 }
 
-// The rule of docs/access-yaml.md covers all that a change, a wait and a removal write, for one domain.
+// The rule of docs/reference/access-yaml.md covers all that a change, a wait and a removal write, for one domain.
 func TestRoutesOfOneDomain(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, routeRules)

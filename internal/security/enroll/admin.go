@@ -21,7 +21,7 @@ import (
 const keepExpired = 7 * 24 * time.Hour
 
 // ErrNoCA means that the nodes have no CA key, so that they neither issue nor accept tokens.
-var ErrNoCA = errors.New(`this cluster has no CA: it was not set up with "registry init"; see docs/by-hand.md`)
+var ErrNoCA = errors.New(`this cluster has no CA: it was not set up with "registry init"; see docs/guides/by-hand.md`)
 
 // Admin lists and changes tokens and machines through the keys API.
 type Admin struct{ Client *client.Client }
@@ -29,6 +29,8 @@ type Admin struct{ Client *client.Client }
 // CheckToken returns what is wrong with a token that is to be created.
 func CheckToken(t inventory.Token) error {
 	switch {
+	case t.Role == "":
+		return errors.New("--role is required: host, balancer or node for a machine, or reader, deployer or admin for a person or a script")
 	case !t.Role.IsValid() || t.Role == pki.Forget:
 		return fmt.Errorf("invalid --role %q: must be node, host, balancer, sync, reader, deployer or admin", t.Role)
 	case t.Role.HasServices() && len(t.Services) == 0:

@@ -8,8 +8,8 @@ import (
 )
 
 // secureAdvice is for the operator of a cluster that admits no machines.
-const secureAdvice = `Register hosts there with "registry register" (docs/by-hand.md), or set up a secure cluster: ` +
-	`with "registry init", or in Kubernetes with the chart's cluster.existingSecret (docs/kubernetes.md)`
+const secureAdvice = `Register hosts there with "registry register" (docs/guides/by-hand.md), or set up a secure cluster: ` +
+	`with "registry init", or in Kubernetes with the chart's cluster.existingSecret (docs/guides/kubernetes.md)`
 
 // errNoCAKey is the response of a node that has a certificate of the cluster, and no routes for joins.
 var errNoCAKey = errors.New("the node runs without --ca-key, so it admits no machines; join at another node")

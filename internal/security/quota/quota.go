@@ -183,7 +183,7 @@ func (b *Book) excess(a Account, held Budget) error {
 	if allowed != a.Budget {
 		cause += ", because the store is nearly full"
 	}
-	return &registry.Error{Code: registry.CodeLimit, Cause: cause + "; see docs/limits.md#roles"}
+	return &registry.Error{Code: registry.CodeLimit, Cause: cause + "; see docs/reference/limits.md#roles"}
 }
 
 // shrink returns a budget with the shares of the limits that the store has nearly reached, if an account holds more than those.
