@@ -38,6 +38,13 @@ contents:
   - {src: "${DIST}/man/completions/_registry", dst: "/usr/share/zsh/vendor-completions/_registry", file_info: {mode: 0644}, packager: deb}
   - {src: "${DIST}/man/completions/_registry", dst: "/usr/share/zsh/site-functions/_registry", file_info: {mode: 0644}, packager: rpm}
   - {src: "${DIST}/man/completions/registry.fish", dst: /usr/share/fish/vendor_completions.d/registry.fish, file_info: {mode: 0644}}
+  # The program's second name. Without a mode, nfpm would take that of the source directory "registry".
+  - {src: registry, dst: /usr/bin/rollcall, type: symlink, file_info: {mode: 0777}}
+  - {src: registry.1.gz, dst: /usr/share/man/man1/rollcall.1.gz, type: symlink, file_info: {mode: 0777}}
+  - {src: "${DIST}/man/completions/rollcall.bash", dst: /usr/share/bash-completion/completions/rollcall, file_info: {mode: 0644}}
+  - {src: "${DIST}/man/completions/_rollcall", dst: "/usr/share/zsh/vendor-completions/_rollcall", file_info: {mode: 0644}, packager: deb}
+  - {src: "${DIST}/man/completions/_rollcall", dst: "/usr/share/zsh/site-functions/_rollcall", file_info: {mode: 0644}, packager: rpm}
+  - {src: "${DIST}/man/completions/rollcall.fish", dst: /usr/share/fish/vendor_completions.d/rollcall.fish, file_info: {mode: 0644}}
 scripts:
   postinstall: packaging/postinst
   preremove: packaging/prerm

@@ -33,10 +33,10 @@ documents_installed() {
 	is_file "755 root:root" $doc/docs
 	is_file "644 root:root" $doc/docs/systemd/$node
 	for name in README.md examples/lbsync.yaml examples/access.yaml \
-		$(grep -aoh 'docs/[a-z-]*\.md' /usr/bin/registry /usr/lib/systemd/system/rollcall-* $settings | sort -u); do
+		$(grep -aoh 'docs/[a-z/-]*\.md' /usr/bin/registry /usr/lib/systemd/system/rollcall-* $settings | sort -u); do
 		is_file "644 root:root" "$doc/$name"
 	done
-	for page in "$doc"/README.md "$doc"/docs/*.md; do
+	for page in "$doc"/README.md "$doc"/docs/*.md "$doc"/docs/*/*.md; do
 		grep -o ']([^):#]*[)#]' "$page" | sed 's/^..//; s/.$//' | while read -r link; do
 			[ -e "${page%/*}/$link" ]
 		done
@@ -65,6 +65,16 @@ check_is_like_service() {
 	rm $variables
 }
 
+# completes NAME: bash completes the program under this name, and zsh and fish have a file for it.
+completes() {
+	completed=$(bash -c '. /usr/share/bash-completion/bash_completion; _completion_loader "$0"
+		COMP_LINE="$0 serve --check-" COMP_POINT=23 COMP_WORDS=("$0" serve --check-) COMP_CWORD=2
+		"__start_$0"; echo "${COMPREPLY[@]}"' "$1")
+	[ "$completed" = --check-config ]
+	grep -qx "#compdef $1" /usr/share/zsh/*/"_$1"
+	grep -q "^complete -c $1 " "/usr/share/fish/vendor_completions.d/$1.fish"
+}
+
 # Installed: files have their modes and owners, manual and completions work, there is a user, and nothing runs.
 installed() {
 	is_file "755 root:root" /usr/bin/registry
@@ -81,10 +91,12 @@ installed() {
 	check_is_like_service
 	lexgrog /usr/share/man/man1/registry*.1.gz
 	[ -z "$(man --warnings -l /usr/share/man/man1/registry-serve.1.gz 2>&1 >/dev/null)" ]
-	completed=$(bash -c '. /usr/share/bash-completion/bash_completion; _completion_loader registry
-		COMP_LINE="registry serve --check-" COMP_POINT=23 COMP_WORDS=(registry serve --check-) COMP_CWORD=2
-		__start_registry; echo "${COMPREPLY[@]}"')
-	[ "$completed" = --check-config ]
+	completes registry
+	completes rollcall
+	[ "$(readlink /usr/bin/rollcall)" = registry ]
+	[ "$(rollcall version)" = "$(registry version)" ]
+	rollcall serve --check-config 2>&1 | grep -q "^Using $settings, as $node does"
+	man rollcall | grep -q 'A service registry for load balancers'
 }
 
 # Started: systemd waits for READY=1, then it serves, as its own user and with what the unit allows.

@@ -8,6 +8,7 @@ dpkg -i old.deb
 [ -z "$(dpkg -V rollcall)" ]
 [ -z "$(dpkg-query -W -f '${Conffiles}' rollcall)" ] # An upgrade asks nothing.
 [ -f /usr/share/zsh/vendor-completions/_registry ]
+[ -f /usr/share/zsh/vendor-completions/_rollcall ]
 installed
 node_starts
 lbsync_starts
@@ -38,6 +39,7 @@ refused systemctl is-active $node
 refused systemctl is-active $lbsync
 [ -z "$(find /etc/systemd -name 'rollcall*')" ]
 [ ! -e /usr/bin/registry ]
+[ ! -L /usr/bin/rollcall ]
 [ -d /var/lib/rollcall/registry ]
 grep -q '^max_depth: 9$' $settings
 balancers_go_on
