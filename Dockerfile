@@ -1,4 +1,4 @@
-# Two images, cross-compiled for any platform. See docs/install.md.
+# Two images, cross-compiled for any platform. See docs/reference/build.md.
 #
 #   docker build --target registry -t rollcall .            only the binary: a node, or lbsync for mounted files
 #   docker build --target balancer -t rollcall-balancer .   HAProxy and the binary, for the chart's load balancer
@@ -42,7 +42,7 @@ ARG VERSION=devel
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="rollcall" \
       org.opencontainers.image.description="A service registry for load balancers" \
-      org.opencontainers.image.documentation="docs/install.md" \
+      org.opencontainers.image.documentation="docs/reference/build.md" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt

@@ -330,7 +330,7 @@ try-arm: ## Test the ARM binaries in an emulator, together with the native one.
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released.for=arm
 	@$(GO) test -run '^TestReleased$$' -count=1 ./internal/test/e2e -released.for=arm64
 
-try-docker: build ## Run the examples of docs/docker.md on two engines under load; needs root.
+try-docker: build ## Run the examples of docs/guides/docker.md on two engines under load; needs root.
 	@.ci/install-tools haproxy ip iptables dockerd docker-compose
 	@$(GO) test -tags docker -exec 'unshare --net' -run '^TestDocker$$' -count=1 -timeout 1h -v ./internal/test/e2e
 

@@ -106,25 +106,26 @@ func TestAlertsAreRules(t *testing.T) {
 var (
 	seriesInText    = regexp.MustCompile(`\b((?:rollcall|go|process)_[a-z0-9_]+)(\{[^}]*\})?`)
 	labelInSelector = regexp.MustCompile(`(\w+)(?:=~|!~|!=|=)`)
-	tableRow        = regexp.MustCompile("(?m)^\\| `(rollcall_[a-z0-9_]+)` \\| ([^|]+) \\|([^|]*)\\|")
+	seriesInManual  = regexp.MustCompile("`(rollcall_[a-z0-9_]+)(?:{([a-z_,]+)})?`( \\(histogram\\))?")
 )
 
-// builtIn are series of the libraries that the program has, which docs/metrics.md names as go_* and process_*.
+// builtIn are series of the libraries that the program has, which docs/reference/metrics.md names as go_* and process_*.
 var builtIn = []string{
 	"go_goroutines", "go_gc_gomemlimit_bytes", "go_gc_duration_seconds", "go_memstats_heap_inuse_bytes", "go_memstats_alloc_bytes",
 	"process_resident_memory_bytes", "process_open_fds", "process_max_fds", "process_cpu_seconds_total", "process_start_time_seconds",
 }
 
-// documentedSeries returns the labels of each series in docs/metrics.md.
+// documentedSeries returns the labels of each series in docs/reference/metrics.md.
 var documentedSeries = sync.OnceValues(func() (map[string][]string, error) {
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	labels := map[string][]string{}
-	for _, row := range tableRow.FindAllStringSubmatch(string(text), -1) {
-		names := strings.FieldsFunc(row[3], func(r rune) bool { return r == ',' || r == ' ' })
-		labels[row[1]] = names
-		if strings.HasPrefix(row[2], "histogram") {
+	for _, series := range seriesInManual.FindAllStringSubmatch(string(text), -1) {
+		names := strings.FieldsFunc(series[2], func(r rune) bool { return r == ',' })
+		labels[series[1]] = names
+		isHistogram := series[3] != ""
+		if isHistogram {
 			for _, suffix := range []string{"_bucket", "_sum", "_count"} {
-				labels[row[1]+suffix] = append(slices.Clone(names), "le")
+				labels[series[1]+suffix] = append(slices.Clone(names), "le")
 			}
 		}
 	}
@@ -135,12 +136,12 @@ var documentedSeries = sync.OnceValues(func() (map[string][]string, error) {
 	return labels, err
 })
 
-// unknownSeries says which series and labels of an expression docs/metrics.md does not have.
+// unknownSeries says which series and labels of an expression docs/reference/metrics.md does not have.
 func unknownSeries(t *testing.T, expr string) []string {
 	t.Helper()
 	labels, err := documentedSeries()
 	if err != nil || len(labels) < 40+len(builtIn) {
-		t.Fatalf("docs/metrics.md has %d series, error %v; it is not read as it should be", len(labels)-len(builtIn), err)
+		t.Fatalf("docs/reference/metrics.md has %d series, error %v; it is not read as it should be", len(labels)-len(builtIn), err)
 	}
 	var problems []string
 	for _, found := range seriesInText.FindAllStringSubmatch(expr, -1) {

@@ -107,10 +107,10 @@ func TestPreviousPodTakesTheConfigurationWithRoutes(t *testing.T) {
 	}
 }
 
-// The example in docs/kubernetes.md works, and the operator's own rule wins.
+// The example in docs/guides/kubernetes.md works, and the operator's own rule wins.
 func TestOwnConfigurationWithRoutes(t *testing.T) {
 	t.Parallel()
-	_, example, _ := strings.Cut(string(readFile(t, "../docs/kubernetes.md")), "\n    global\n")
+	_, example, _ := strings.Cut(string(readFile(t, "../docs/guides/kubernetes.md")), "\n    global\n")
 	example, _, _ = strings.Cut(example, "\n\n")
 	config := "global" + strings.ReplaceAll("\n"+example, "\n    ", "\n")
 	url := startOneNode(t, "balancer")

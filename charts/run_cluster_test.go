@@ -144,10 +144,10 @@ func TestPodsNeedCredentials(t *testing.T) {
 	}
 }
 
-// The pod in docs/kubernetes-pods.md is valid, and its second container registers it under the page's rule.
+// The pod in docs/guides/kubernetes-pods.md is valid, and its second container registers it under the page's rule.
 func TestPodRegisters(t *testing.T) {
 	t.Parallel()
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(readFile(t, "../docs/kubernetes-pods.md")), -1)
+	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(readFile(t, "../docs/guides/kubernetes-pods.md")), -1)
 	c := newChartCluster(t, blocks[0][1])
 	pod := objects(t, blocks[1][1])[0]
 	if err := newKubeSchemas(t).validate(pod); err != nil {

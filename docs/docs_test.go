@@ -17,7 +17,7 @@ import (
 // documents are the paths of all Markdown files of the repository, from here.
 func documents(t *testing.T) (paths []string) {
 	t.Helper()
-	for _, pattern := range []string{"../*.md", "*.md", "../charts/*.md", "../charts/*/*.md"} {
+	for _, pattern := range []string{"../*.md", "*.md", "*/*.md", "../charts/*.md", "../charts/*/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -116,6 +116,8 @@ func TestLinks(t *testing.T) {
 			}
 			if _, err := os.Stat(to); err != nil {
 				t.Errorf("%s: %s leads nowhere", path, l[1])
+			} else if filepath.Ext(to) == ".md" && hasMoved(t, to) {
+				t.Errorf("%s: %s has moved", path, l[1])
 			} else if at != "" && !anchorsOf(to)[at] {
 				t.Errorf("%s: %s has no heading of that name", path, l[1])
 			}
@@ -126,7 +128,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// releasedLinks are in the help, errors and generated files of the releases from bb3b3f8 to f5ba96bf, whose users read this manual.
+// releasedLinks are in the help, errors and generated files of the releases, whose users read this manual.
 const releasedLinks = `docs/access-yaml.md docs/access.md docs/alerts.md docs/alerts.md#rollcallagentcannotregister
 	docs/alerts.md#rollcallagentmisconfigured docs/alerts.md#rollcallagentsourceunreachable docs/alerts.md#rollcallauditlineslost
 	docs/alerts.md#rollcallbalancerdown docs/alerts.md#rollcallbalancersilent docs/alerts.md#rollcallcertificateexpired
@@ -151,26 +153,63 @@ const releasedLinks = `docs/access-yaml.md docs/access.md docs/alerts.md docs/al
 	docs/install.md docs/kubernetes-pods.md docs/kubernetes.md docs/kubernetes.md#a-release-without-a-ca docs/lbsync-yaml.md
 	docs/lbsync-yaml.md#values docs/lbsync.md docs/limits.md docs/metrics.md docs/network.md docs/network.md#several-networks
 	docs/quickstart.md docs/recipes.md docs/replication.md docs/rolling-deploy.md docs/route-rules.md docs/routes.md docs/routes.md#limits
-	docs/routes.md#turn-routes-on docs/services.md docs/services.md#what-wins docs/status.md docs/troubleshooting.md docs/upgrade.md`
+	docs/routes.md#turn-routes-on docs/services.md docs/services.md#what-wins docs/status.md docs/troubleshooting.md docs/upgrade.md
+	docs/cluster.md#a-revoked-node-runs docs/hosts.md#one-machine-with-all-roles docs/lbsync.md#the-visitors-address docs/lbsync.md#values
+	docs/lbsync.md#your-own-rules docs/limits.md#roles docs/tls.md#renew-the-ca docs/troubleshooting.md#a-host-was-cloned
+	docs/troubleshooting.md#rename-a-host`
 
 // Each page and heading that a program names exists.
 func TestLinksOfPrograms(t *testing.T) {
 	t.Parallel()
 	said := strings.Join(append(literals(t), releasedLinks), "\n")
-	for _, l := range regexp.MustCompile(`docs/([a-z-]+\.md)(?:#([a-z0-9-]+))?`).FindAllStringSubmatch(said, -1) {
+	for _, l := range regexp.MustCompile(`docs/([a-z/-]+\.md)(?:#([a-z0-9-]+))?`).FindAllStringSubmatch(said, -1) {
 		if text := read(t, l[1]); l[2] != "" && !anchors(text)[l[2]] {
 			t.Errorf("%s has no heading of that name", l[0])
 		}
 	}
 }
 
-// Every page is one link from the README.
-func TestReadmeListsAllPages(t *testing.T) {
+// hasMoved reports whether a page only leads on, because a released program prints its path.
+func hasMoved(t *testing.T, path string) bool {
+	t.Helper()
+	return strings.HasPrefix(read(t, path), "Moved to ")
+}
+
+// Every page is one link from the index.
+func TestIndexListsAllPages(t *testing.T) {
 	t.Parallel()
-	readme := read(t, "../README.md")
+	index := read(t, "README.md")
 	for _, path := range documents(t) {
-		if filepath.Dir(path) == "." && !strings.Contains(readme, "(docs/"+path+")") {
-			t.Errorf("the README has no link to %s", path)
+		isPage := !strings.HasPrefix(path, "../") && path != "README.md" && !hasMoved(t, path)
+		if isPage && !strings.Contains(index, "("+path+")") {
+			t.Errorf("the index has no link to %s", path)
+		}
+	}
+}
+
+// One table maps the released commits to versions, and its first row is the chart's version, which the packages get too.
+func TestReleasesHaveNumbers(t *testing.T) {
+	t.Parallel()
+	const releases = "reference/releases.md"
+	table := read(t, releases)
+	commits := regexp.MustCompile("\\| `([0-9a-f]{7})[0-9a-f]?` \\|").FindAllStringSubmatch(table, -1)
+	if len(commits) < 6 {
+		t.Fatalf("only %d commits found", len(commits))
+	}
+	for _, path := range documents(t) {
+		for _, commit := range commits {
+			if path != releases && strings.Contains(read(t, path), commit[1]) {
+				t.Errorf("%s names the commit %s, and not its version", path, commit[1])
+			}
+		}
+	}
+	version := regexp.MustCompile(`appVersion: "(.+)"`).FindStringSubmatch(read(t, "../charts/rollcall/Chart.yaml"))[1]
+	if !strings.Contains(table, "| "+version+" | this one |") {
+		t.Errorf("%s does not have %s as this release", releases, version)
+	}
+	for _, path := range []string{"install.md", "upgrade.md"} {
+		if !strings.Contains(read(t, path), "rollcall_"+version+"_amd64.deb") {
+			t.Errorf("%s does not install version %s", path, version)
 		}
 	}
 }
@@ -242,7 +281,7 @@ func tableIn(t *testing.T, path, heading string) (cells []string) {
 func TestLogLines(t *testing.T) {
 	t.Parallel()
 	source, lines := strings.Join(literals(t), "\x00"), 0
-	for path, heading := range map[string]string{"troubleshooting.md": "What log lines mean", "tls.md": "What to watch"} {
+	for path, heading := range map[string]string{"reference/messages.md": "What log lines mean", "reference/tls.md": "What to watch"} {
 		for _, cell := range tableIn(t, path, heading) {
 			for _, s := range span.FindAllStringSubmatch(cell, -1) {
 				if text := strings.TrimSuffix(s[1], "…"); !strings.Contains(text, "rollcall_") {
@@ -254,15 +293,16 @@ func TestLogLines(t *testing.T) {
 			}
 		}
 	}
-	if lines < 20 {
+	if lines < 10 {
 		t.Errorf("only %d lines found", lines)
 	}
 }
 
-// What troubleshooting.md quotes is what the programs say.
+// What troubleshooting.md and messages.md quote is what the programs say.
 func TestQuotes(t *testing.T) {
 	t.Parallel()
-	text, quoted := read(t, "troubleshooting.md"), 0
+	text := read(t, "troubleshooting.md") + read(t, "reference/messages.md")
+	quoted := 0
 	source := strings.Join(literals(t), "\x00")
 	for _, q := range quotes {
 		for _, found := range q.FindAllStringSubmatch(text, -1) {

@@ -24,14 +24,14 @@ func main() {
 }
 `
 
-// Another module uses the Go client from a git address, by the commands of install.md. Neither Go nor git may use a network: the
+// Another module uses the Go client from a git address, by the commands of build.md. Neither Go nor git may use a network: the
 // address leads to a repository in a directory.
 func TestImportFromGit(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "git")
-	commands := regexp.MustCompile("(?ms)^```sh\n(go mod edit .*?)^```$").FindStringSubmatch(read(t, "install.md"))
+	commands := regexp.MustCompile("(?ms)^```sh\n(go mod edit .*?)^```$").FindStringSubmatch(read(t, "reference/build.md"))
 	if commands == nil {
-		t.Fatal("install.md does not say how to import the client")
+		t.Fatal("build.md does not say how to import the client")
 	}
 	dir := t.TempDir()
 	repository, program := filepath.Join(dir, "rollcall"), filepath.Join(dir, "program")

@@ -12,7 +12,7 @@ import (
 func TestCertificatesPassStrictVerification(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "openssl")
-	commands := regexp.MustCompile("new=\"openssl req[^`]*").FindString(read(t, "by-hand.md"))
+	commands := regexp.MustCompile("new=\"openssl req[^`]*").FindString(read(t, "guides/by-hand.md"))
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", commands+"openssl verify -x509_strict -CAfile ca.pem node.pem client.pem")
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -17,6 +17,14 @@
 //   - A host that was removed on purpose leaves at once. When many leases expire together, or entries vanish without a
 //     reason, package guard holds the hosts until a probe fails or their time is over.
 //
+// Limits:
+//
+//   - A mounted file, or one in a read-only directory, cannot be replaced atomically, and can be incomplete after a crash.
+//   - While a reload of HAProxy fails or waits, the other backends still get their changes. A service's last hosts stay if their
+//     successors need that reload. No drain is confirmed while the file cannot be replaced, because a reload could bring the host back.
+//   - The backend of a removed or renamed service keeps its hosts until the reload, even drained and revoked ones.
+//   - If the state directory and the registry's data are lost together, the pools shrink to what the registry lists.
+//
 // HAProxy's servers change through its Runtime API; only other changes of the file need a reload. nginx is reloaded for
 // every change. lbsync writes what each balancer serves into the registry as a [reports.Report], so that others can wait for
 // it.

@@ -2,7 +2,7 @@
 //
 // It keeps no second count: a collector reads a package's Stats when it is scraped.
 // The exceptions are [HTTP], which measures requests on their way through, [NewHostChecks] and [NewAWSRequests].
-// All names begin with rollcall_; docs/metrics.md lists every series.
+// All names begin with rollcall_; docs/reference/metrics.md lists every series.
 package metrics
 
 import (

@@ -290,7 +290,7 @@ rollcall_lbsync_target_working_servers{config="/etc/haproxy/haproxy.cfg",kind="h
 `)
 }
 
-// docs/metrics.md and the program list the same series.
+// docs/reference/metrics.md and the program list the same series.
 func TestDocumentListsEverySeries(t *testing.T) {
 	families, err := everything(t).Gather()
 	if err != nil {
@@ -302,18 +302,18 @@ func TestDocumentListsEverySeries(t *testing.T) {
 			exposed = append(exposed, f.GetName())
 		}
 	}
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var documented []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `((?:rollcall|etcd)_[a-z_]+)").FindAllSubmatch(text, -1) {
-		documented = append(documented, string(row[1]))
+	for _, series := range regexp.MustCompile("`((?:rollcall|etcd)_[a-z_]+)[{`]").FindAllSubmatch(text, -1) {
+		documented = append(documented, string(series[1]))
 	}
 	slices.Sort(exposed)
 	slices.Sort(documented)
 	if diff := cmp.Diff(documented, exposed); diff != "" {
-		t.Errorf("docs/metrics.md (-) against what is exposed (+):\n%s", diff)
+		t.Errorf("docs/reference/metrics.md (-) against what is exposed (+):\n%s", diff)
 	}
 }
 

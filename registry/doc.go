@@ -39,5 +39,5 @@
 // no node remembers any more; sums do not.
 //
 // Whoever connects the store to a network carries these bytes and need not understand them.
-// docs/replication.md has the guarantees, codec.go the format.
+// docs/design/replication.md has the guarantees, codec.go the format.
 package registry

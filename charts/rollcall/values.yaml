@@ -70,7 +70,7 @@ node:
   extraVolumeMounts: []
 
 # The defaults are those of the node, and apply to all nodes. A node with 512Mi runs out of memory
-# long before it reaches them: see docs/limits.md.
+# long before it reaches them: see docs/reference/limits.md.
 limits:
   # -- Maximum value size in bytes; 0 allows up to node.maxBody
   value: 0
@@ -109,7 +109,7 @@ gossip:
   # -- Key of the key file in that Secret
   secretKey: gossip.keys
 
-# Access control; see docs/access-yaml.md. The chart's own pods get the permissions that they need.
+# Access control; see docs/reference/access-yaml.md. The chart's own pods get the permissions that they need.
 access:
   # -- Issuer of the cluster's service account tokens, from "kubectl get --raw /.well-known/openid-configuration". With cluster.existingSecret, nodes find it themselves. Otherwise it enables access control
   issuer: ""
@@ -151,7 +151,7 @@ tls:
 persistence:
   # -- Give each node a persistent volume for --data-dir. Otherwise it uses an emptyDir, which is deleted with the pod
   enabled: true
-  # -- Volume size. See docs/kubernetes.md to resize it later
+  # -- Volume size. See docs/guides/kubernetes.md to resize it later
   size: 1Gi
   # -- Storage class. Empty uses the cluster's default
   storageClass: ""

@@ -1,4 +1,4 @@
-# Access rules for "registry serve --access access.yaml"; see docs/access-yaml.md. What no rule allows is refused.
+# Access rules for "registry serve --access access.yaml"; see docs/reference/access-yaml.md. What no rule allows is refused.
 # The node reloads the file when it changes. "registry serve --check-config" validates it.
 
 # Tokens from "registry token create" need no entry here. List any others by the name of their holder.

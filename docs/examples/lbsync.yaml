@@ -2,7 +2,7 @@
 #
 # Example lbsync.yaml for a cluster that is set up by hand. "registry join" and "registry lbsync init" write their own.
 # Keys that are commented out are optional or show their default.
-# docs/lbsync-yaml.md is the reference. "registry lbsync --print-schema" prints a JSON schema for editors.
+# docs/reference/lbsync-yaml.md is the reference. "registry lbsync --print-schema" prints a JSON schema for editors.
 #
 #   registry lbsync --config lbsync.yaml --dry-run     shows what would change
 #   registry lbsync --config lbsync.yaml               keeps the load balancers updated; SIGHUP reloads this file

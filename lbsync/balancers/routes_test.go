@@ -32,14 +32,14 @@ func TestFaultsOfRoutes(t *testing.T) {
 }
 
 func TestManualHasTheRouteRules(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/route-rules.md")
+	manual, err := os.ReadFile("../../docs/reference/route-rules.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	lookups, choices := haproxy.RouteRules("/etc/haproxy/routes.map")
 	for _, lines := range []string{strings.Join(lookups, "\n    "), strings.Join(choices, "\n    "), strings.Join(nginx.RouteRules, "\n        ")} {
 		if !strings.Contains(string(manual), lines) {
-			t.Errorf("docs/route-rules.md lacks\n%s", lines)
+			t.Errorf("docs/reference/route-rules.md lacks\n%s", lines)
 		}
 	}
 }

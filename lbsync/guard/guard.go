@@ -4,6 +4,14 @@
 // A service fails open to a new host only after that has failed a check, and to an address that may have been reused only after it has passed
 // one. The last host waits briefly for its successor's first check.
 //
+// Each rule stands at the top of its file, with its thresholds:
+//
+//   - rule.go says when a service fails open. failopen.go applies that to the agents' checks, and checks.go to a balancer's.
+//   - siblings.go keeps the hosts that share an overload or a short fault, and hang.go excepts those that answer nobody.
+//   - outliers.go lowers the weight of a host that fails alone, and probation.go judges a new one.
+//   - massexpiry.go holds expired hosts, and probe.go ends a hold. dead.go removes a host before it expires, and flap.go delays its return.
+//   - standin.go keeps a terminating host while no other works, and readiness.go ranks the two sides of a route.
+//
 // A [Guard] is a state machine without clock, lock or goroutine: the time comes in as now.
 package guard
 

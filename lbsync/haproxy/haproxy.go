@@ -46,6 +46,19 @@
 //     the options of servers; backends with a line that is not known to be safe (traits.go).
 //   - HAProxy reports a server's address, weight, maxconn, backup and whether it has a check. The other options of a
 //     server that somebody else has added cannot be compared.
+//   - HAProxy takes unchecked servers for healthy when it starts, when the operator reloads it, and when a reload brings a backend's first
+//     servers or replaces them all.
+//   - When all checks fail, requests can fail for a fraction of a second before the backend fails open: after a reload, with "fall 1" or
+//     "on-error mark-down", above 1,000 servers, or if lbsync stalls. standins.go closes that gap for lbsync's own reloads.
+//   - If lbsync is killed during a reload, new and failing servers stay in maintenance until it restarts, and stand-ins remain as backups.
+//   - Changes of servers wait while HAProxy reloads, and up to 3 seconds for the first check of a last server's successor.
+//   - HAProxy pauses for 2 seconds if a reload cannot bind an address, and its check does not find that.
+//   - Without the master's socket, a reload by the operator can briefly bring back servers whose removal was confirmed. A change can
+//     also reload an HAProxy that is finishing its requests after SIGUSR1, which then accepts visitors again.
+//   - A client whose response outlasts a reload may send one more request to the old worker, which no drain waits for. It can reach a
+//     drained host. If most of that worker's servers have left, the route rules redirect the client to the new worker.
+//   - A retry avoids only the previous server, and never goes to a backup or to a route's other service. It takes a turn in the round
+//     robin, so a broken host gets more of the POSTs. A request of over 16 kB is not repeated.
 package haproxy
 
 import (

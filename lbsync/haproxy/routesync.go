@@ -294,7 +294,8 @@ func readMap(ctx context.Context, to haproxyapi.Sender, path string) (map[string
 	case err != nil:
 		return nil, err
 	case strings.HasPrefix(reply, "Unknown map identifier"):
-		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, see docs/route-rules.md", path)
+		return nil, fmt.Errorf("HAProxy does not use %s: add the route rules to its frontend and reload it, "+
+			"see docs/reference/route-rules.md", path)
 	case reply != "\n" && (!strings.HasPrefix(reply, "0x") || !strings.HasSuffix(reply, "\n\n")):
 		return nil, &haproxyapi.ReplyError{Command: command, Reply: reply}
 	}

@@ -18,6 +18,10 @@
 // requests, such as http2, auth_request or mirror, widen that. With lbsync's own locations, the protocols do so only until
 // the idle clients have closed. Modules other than Lua, njs and Perl are not recognized.
 //
+// With keepalive_min_timeout, a client whose download outlasts the reload may send one more request to the previous hosts.
+//
+// While a previous master accepts visitors, as during an upgrade on the fly, no change is confirmed (masters.go).
+//
 // The open source nginx has no slow start and no drain. Slow start is ignored. A server that drains is marked as down,
 // which lets its open requests end.
 package nginx

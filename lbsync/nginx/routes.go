@@ -32,7 +32,8 @@ func (d *Driver) checkRouteRules() error {
 		return nil
 	}
 	if !nginxroutes.UsesRoutes(c.Main) {
-		return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, see docs/route-rules.md")
+		return errors.New("nginx does not use $rollcall_route: add the route rules to a location and reload it, " +
+			"see docs/reference/route-rules.md")
 	}
 	if findings := d.withUnloaded(d.review(c)); len(findings) > 0 {
 		return findings

@@ -152,7 +152,7 @@ func (n *nginxSite) protectReloads(ctx context.Context, p *proposal) error {
 	}
 	if !known {
 		p.note("every host change reloads nginx, which can fail requests on keep-alive connections. nginx 1.27.4 has %s to prevent that. "+
-			"With this version, see the recipe \"nginx in front of a local HAProxy\" in docs/recipes.md", minTimeout)
+			"With this version, see the recipe \"nginx in front of a local HAProxy\" in docs/guides/recipes.md", minTimeout)
 		return nil
 	}
 	n.insert(http[0].File, http[0].End-1, minTimeout+" 5s;")

@@ -152,7 +152,7 @@ func addToEntrances(all []entrance) (notes []string, err error) {
 	}
 	if widest < 0 {
 		why := cmp.Or(strings.Join(notes, "; "), "nothing accepts HTTP requests")
-		return nil, fmt.Errorf("found no place for routes: %s. To add the rules manually, see docs/route-rules.md", why)
+		return nil, fmt.Errorf("found no place for routes: %s. To add the rules manually, see docs/reference/route-rules.md", why)
 	}
 	return notes, nil
 }

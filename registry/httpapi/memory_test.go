@@ -15,7 +15,7 @@ import (
 	"rollcall/registry"
 )
 
-// What docs/limits.md says that each thing takes at most, in bytes, beside its key and value.
+// What docs/reference/limits.md says that each thing takes at most, in bytes, beside its key and value.
 const (
 	entryTakes   = 640
 	removalTakes = 384

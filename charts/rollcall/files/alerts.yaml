@@ -579,7 +579,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "lbsync {{ $labels.instance }} failed to load the files in listen_tls"
-          description: "The previous certificates stay in use until they expire. A restart would fail."
+          description: "The previous certificates stay in use until they expire. After a restart, lbsync would fail or lack its port."
           runbook_url: docs/alerts.md#rollcalllbsynctlsfilesunusable
       - alert: RollcallLbsyncSlow
         expr: histogram_quantile(0.99, sum by (namespace, job, le) (rate(rollcall_lbsync_change_seconds_bucket{job="rollcall-lbsync"}[15m]))) > 10

@@ -2,13 +2,13 @@
 {{- $cluster := .Values.cluster | default dict }}
 {{- $secure := include "rollcall.secure" . }}
 {{- if and $cluster.join (not $secure) }}
-{{- fail "cluster.join requires cluster.existingSecret, with the join tokens; see docs/kubernetes-pods.md" }}
+{{- fail "cluster.join requires cluster.existingSecret, with the join tokens; see docs/guides/kubernetes-pods.md" }}
 {{- end }}
 {{- if and $cluster.address (not $secure) }}
-{{- fail "cluster.address requires cluster.existingSecret, because machines can join only a cluster with a CA; see docs/kubernetes.md" }}
+{{- fail "cluster.address requires cluster.existingSecret, because machines can join only a cluster with a CA; see docs/guides/kubernetes.md" }}
 {{- end }}
 {{- if and .Values.balancer.realIP .Values.balancer.haproxyConfig }}
-{{- fail "balancer.realIP has no effect with balancer.haproxyConfig; add the lines in docs/lbsync.md#the-visitors-address to that" }}
+{{- fail "balancer.realIP has no effect with balancer.haproxyConfig; add the lines in docs/guides/load-balancers.md#the-visitors-address to that" }}
 {{- end }}
 {{- if and $secure .Values.tls.enabled }}
 {{- fail "cluster.existingSecret turns on TLS with the cluster's own CA; remove tls.enabled" }}
@@ -37,7 +37,7 @@
 {{- else if $cluster.join }}
 {{- fail "cluster.join would delete the nodes of this release; install a second release" }}
 {{- else if and $secure (not $wasSecure) }}
-{{- fail "cluster.existingSecret would cut off the clients of this release; install a second release, see docs/kubernetes.md#a-release-without-a-ca" }}
+{{- fail "cluster.existingSecret would cut off the clients of this release; install a second release, see docs/guides/kubernetes.md#a-release-without-a-ca" }}
 {{- else if and $wasOutside (not (has $previous (include "rollcall.sharedURLs" $ | splitList ","))) }}
 {{- $address := trimPrefix "https://" $previous }}
 {{- fail (printf "this would cut off the machines that have joined at %s; set cluster.address={NEW,%s} first, so that they learn the new address" $address $address) }}

@@ -1622,8 +1622,8 @@ spec:
             severity: warning
         - alert: RollcallLbsyncTLSFilesUnusable
           annotations:
-            description: The previous certificates stay in use until they expire. A restart
-              would fail.
+            description: The previous certificates stay in use until they expire. After a
+              restart, lbsync would fail or lack its port.
             runbook_url: docs/alerts.md#rollcalllbsynctlsfilesunusable
             summary: lbsync {{ $labels.instance }} failed to load the files in listen_tls
           expr: rollcall_tls_last_reload_success{namespace="ns",job="rc-rollcall-lbsync"}

@@ -1,4 +1,4 @@
-// Package smallfile reads files that users name, such as tokens, keys and configurations, within the limits of docs/limits.md.
+// Package smallfile reads files that users name, such as tokens, keys and configurations, within the limits of docs/reference/limits.md.
 // A wrong path is an immediate error, even if it leads to a disk image or to /dev/zero.
 package smallfile
 

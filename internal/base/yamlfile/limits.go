@@ -12,7 +12,7 @@ import (
 	"rollcall/internal/base/smallfile"
 )
 
-// The limits of a file, as in docs/limits.md. Each is checked before the step of the YAML library whose cost it bounds.
+// The limits of a file, as in docs/reference/limits.md. Each is checked before the step of the YAML library whose cost it bounds.
 const (
 	maxBytes = smallfile.Limit
 	// maxMarks bounds the tokens, of which the lexer makes at most two for a mark.

@@ -287,7 +287,7 @@ func TestGroupReturnEndsDrain(t *testing.T) {
 func TestGroupOfCommand(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "git")
-	document, err := os.ReadFile("../../../docs/cloud-hooks.md")
+	document, err := os.ReadFile("../../../docs/guides/cloud-hooks.md")
 	examples := regexp.MustCompile(`--command '(.*)'`).FindAllSubmatch(document, -1)
 	if err != nil || len(examples) != 2 {
 		t.Fatalf("%d examples, %v", len(examples), err)

@@ -267,8 +267,8 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 	isSilent := want.traffic == ""
 	_, pool := s.ask(t.Context(), "pool", s.Prefix(s.Services[0]))
 	expect("pool", pool, `(?m)^fe1 +\S+ +`+want.word+` `, true)
-	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1 \S+(  |$)`, want.getsRequests && !isSilent) // without a remark
-	expect("pool", pool, `(?m)^fe1 .* lb1 \S+ \(unknown\)`, isSilent)
+	expect("pool", pool, `(?m)^fe1( +\S+){4} +lb1(  |$)`, want.getsRequests && !isSilent) // without a remark
+	expect("pool", pool, `(?m)^fe1 .* lb1 \(unknown\)`, isSilent)
 	if wrong != nil {
 		return wrong
 	}
@@ -276,7 +276,7 @@ func (s *answersSite) disagreements(t *testing.T, want hostCase) (wrong []string
 	if want.failsCheck { // The cause follows with the next traffic report.
 		why = regexp.MustCompile(`.*: failed check: .*503.*\n$`).ReplaceAllString(why, "")
 	}
-	expect("why", why, `lb1 .*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
+	expect("why", why, `lb1\b.*`+want.why+`.*\n(?:[^l\n]*(?:l[^b][^l\n]*)*\n)*$`, true)
 	if isSilent {
 		return wrong
 	}

@@ -94,12 +94,13 @@ func (s *site) joinStreamBalancer(t *testing.T, name string) streamBalancer {
 	return streamBalancer{b, port}
 }
 
-// recipeFor returns the arguments of the first command in recipes.md for a service.
+// recipeFor returns the arguments of the first command in services.md for a service. chat gets the sticky sessions that web has there.
 func recipeFor(t *testing.T, service string) []string {
 	t.Helper()
-	line := regexp.MustCompile(`(?m)^registry service set ` + service + ` .*`).FindString(readFile(t, "../../../docs/recipes.md"))
+	page := strings.Replace(readFile(t, "../../../docs/services.md"), "set web --sticky", "set chat --sticky", 1)
+	line := regexp.MustCompile(`(?m)^registry service set ` + service + ` .*`).FindString(page)
 	if line == "" {
-		t.Fatalf("recipes.md has no command for %s", service)
+		t.Fatalf("services.md has no command for %s", service)
 	}
 	return strings.Fields(line)[1:]
 }

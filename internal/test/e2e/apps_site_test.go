@@ -185,9 +185,7 @@ func (s *appSite) awaitHealthy(t *testing.T) {
 // deployLine returns the drain or undrain command of deploy.md for a host.
 func deployLine(t *testing.T, command string, h *appHost) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/deploy.md")
-	must(t, err)
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(strings.Join(fenced(t, "deploy.md", "sh"), "")) {
 		if at := strings.Index(line, "registry "+command+" web/vm4 "); at >= 0 {
 			return strings.Replace(line[at:], "vm4", h.name, 1)
 		}

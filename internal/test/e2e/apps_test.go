@@ -57,7 +57,7 @@ func documentedFrameworks(t *testing.T) []framework {
 		{name: "php", language: "php", healthFile: "health.php", workers: 3},
 		{name: "tomcat", language: "java", healthFile: "Shop.java", workers: 3},
 	}
-	page := openDocument(t, "docs/frameworks.md")
+	page := openDocument(t, "docs/guides/frameworks.md")
 	for i, f := range all {
 		source, err := os.ReadFile(filepath.Join(f.source(), f.healthFile))
 		must(t, err)
@@ -89,7 +89,8 @@ func TestApps(t *testing.T) {
 	}
 }
 
-// beyondNginx are the scenarios that need what nginx lacks, see docs/lbsync.md. It cannot tell hung hosts from busy ones, and repeats a GET
+// beyondNginx are the scenarios that need what nginx lacks, see docs/guides/load-balancers.md.
+// It cannot tell hung hosts from busy ones, and repeats a GET
 // that a host has not answered.
 var beyondNginx = []string{"deadlock", "crash"}
 

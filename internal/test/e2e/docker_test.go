@@ -72,16 +72,17 @@ func newDockerSite(t *testing.T) *dockerSite {
 		lbtest.IP(t, "link", "add", "m"+n, "master", "lan", "up", "type", "veth", "peer", "name", "eth0", "netns", strconv.Itoa(m.PID()))
 	}
 	d.Write(t, "check-page", checkPageScript(t, 8))
-	d.Write(t, "docker-compose.yml", fenced(t, "docker.md", "yaml")[0])
+	d.Write(t, "docker-compose.yml", fenced(t, "guides/docker.md", "yaml")[0])
 	s.onBoth(`engine; image LINGER=1s; tar c registry | docker import -c 'ENTRYPOINT ["/registry"]' - rollcall`)
-	d.Write(t, "agent.yml", fenced(t, "containers.md", "yaml")[0])
+	d.Write(t, "agent.yml", fenced(t, "guides/containers.md", "yaml")[0])
 	s.onBoth(s.join("web") + " --no-start")
 	return s
 }
 
 // join returns the command that joins a machine for a service.
 func (s *dockerSite) join(service string) string {
-	return "inside " + strings.Replace(strings.TrimSpace(fenced(s.t, "docker.md", "sh")[0]), "rc-host-...", "$(token host --service "+service+")", 1)
+	join := strings.TrimSpace(fenced(s.t, "guides/docker.md", "sh")[0])
+	return "inside " + strings.Replace(join, "rc-host-...", "$(token host --service "+service+")", 1)
 }
 
 // joined has the agents that a join starts. It is the last part, because it revokes a machine.
@@ -90,7 +91,7 @@ func (s *dockerSite) joined() {
 	s.onBoth(withoutAgent + s.join("web") + "\nup 2")
 	s.underLoad([]dockerStep{
 		{"an update with a token", withoutAgent + `export ROLLCALL_TOKEN=$(token deployer --service web)
-			` + fenced(s.t, "docker.md", "sh")[1], 4, `web/m`},
+			` + fenced(s.t, "guides/docker.md", "sh")[1], 4, `web/m`},
 		{"a second service", "docker run -d --name api1 -p 8080 -l rollcall.service=api my-service\n" + s.join("api") + "\nregistry applied api/$m:api1 --healthy", 4, `web/m`},
 		{"the agent stops", onFirst(`inside sh -c 'kill $(cat /run/rollcall-host.pid)'`), 2, `web/m`},
 		{"the join is repeated", onFirst(`inside sh -c 'while grep -qs register /proc/$(cat /run/rollcall-host.pid)/cmdline; do sleep 0.1; done'
@@ -167,7 +168,8 @@ func TestDocker(t *testing.T) {
 
 // update replaces a service that is slow to start and stops without delay.
 func (s *dockerSite) update() {
-	script, countNew := fenced(s.t, "docker.md", "sh")[1], `test $(docker ps -q -f ancestor=my-service | wc -l) = 3; test $(docker compose ps -aq web | wc -l) = 3`
+	script := fenced(s.t, "guides/docker.md", "sh")[1]
+	countNew := `test $(docker ps -q -f ancestor=my-service | wc -l) = 3; test $(docker compose ps -aq web | wc -l) = 3`
 	update := "image BOOT=3s\n" + script + countNew
 	rollsBack := `before=$(docker compose ps -aq web)
 		set +e; (set -e; ` + strings.ReplaceAll(script, "2m", "5s") + `); code=$?; set -e
@@ -185,7 +187,7 @@ func (s *dockerSite) update() {
 // liveRestore restarts the engines. The first agent has mounted the socket, the second one its directory. They take turns, since
 // Docker closes its published ports while it starts.
 func (s *dockerSite) liveRestore() {
-	(&nodetest.LbsyncDir{Path: s.dir}).Write(s.t, "directory.yml", fenced(s.t, "containers.md", "yaml")[1])
+	(&nodetest.LbsyncDir{Path: s.dir}).Write(s.t, "directory.yml", fenced(s.t, "guides/containers.md", "yaml")[1])
 	s.onBoth(`[ $m = m1 ] || export COMPOSE_FILE=$COMPOSE_FILE:directory.yml; up 2`)
 	const restart = `touch restart$m; while [ -e restart$m ]; do sleep 0.1; done; engine; run later
 		for key in $(registry ls /services/web); do registry applied $key --healthy; done
@@ -198,18 +200,18 @@ func (s *dockerSite) liveRestore() {
 
 // balancer runs HAProxy and lbsync in containers on the first machine. The image has this machine's HAProxy.
 func (s *dockerSite) balancer() {
-	d, blocks := &nodetest.LbsyncDir{Path: s.dir}, fenced(s.t, "containers.md", "yaml")
+	d, blocks := &nodetest.LbsyncDir{Path: s.dir}, fenced(s.t, "guides/containers.md", "yaml")
 	runScript(s.t, s.dir, `mkdir -p lb/etc/rollcall root/usr/bin root/tmp; cp registry $(command -v haproxy) root/usr/bin
 		cp -L --parents $(ldd root/usr/bin/haproxy | grep -o '/[^ ]*') root`)
 	d.Write(s.t, "lb/docker-compose.yml", blocks[2])
 	d.Write(s.t, "lb/etc/rollcall/lbsync.yaml", blocks[3])
 	const inProject = "cd lb; export COMPOSE_PROJECT_NAME=lb COMPOSE_FILE=docker-compose.yml\n"
-	s.onBoth(onFirst(inProject + strings.Replace(fenced(s.t, "containers.md", "sh")[0], "rc-balancer-...", "$(token balancer)", 1)))
+	s.onBoth(onFirst(inProject + strings.Replace(fenced(s.t, "guides/containers.md", "sh")[0], "rc-balancer-...", "$(token balancer)", 1)))
 	s.onBoth("up 2\n" + onFirst(`tar cC root . | docker import -c 'USER 65532:65532' - rollcall-balancer; chmod -R a+rX lb/etc
 		`+inProject+`docker compose up -d
 		for key in $(registry ls /services/web); do registry applied $key --min 2 --healthy || { docker compose logs; exit 1; }; done`))
 	s.underLoad([]dockerStep{
-		{"containers are updated", fenced(s.t, "docker.md", "sh")[1], 4, `web/m`},
+		{"containers are updated", fenced(s.t, "guides/docker.md", "sh")[1], 4, `web/m`},
 		{"lbsync is recreated", onFirst(inProject + `id=$(registry balancers | grep -o '^vm6[^ ]*'); docker compose up -d --no-deps --force-recreate lbsync
 			run later; registry balancers | grep "^$id .* reports"; test $(registry balancers | grep -c ^vm6) = 1`), 5, `web/m`},
 	}, func(c *http.Client) {
@@ -229,10 +231,11 @@ func (s *dockerSite) replace() {
 		{"the agent restarts", `docker-compose stop rollcall; test $(registry ls /services/web | wc -l) = 20; docker-compose start rollcall; sleep 16`, 20, `m.:b`},
 		{"renamed", `for i in $(seq 10); do docker rename b$i c$i; done`, 20, `m.:c`},
 		{"restarted", `docker restart c1; registry applied /services/web/$m:c1`, 20, `web/m`},
-		{"drained first", "run web1 -e LINGER=0\n" + fenced(s.t, "docker.md", "sh")[2], 20, `web/m`},
+		{"drained first", "run web1 -e LINGER=0\n" + fenced(s.t, "guides/docker.md", "sh")[2], 20, `web/m`},
 		{"a successor of that name", `docker rm web1; run web1; docker stop web1`, 20, `web/m`},
 		{"the agent inside", onFirst(`mkdir bin; ln registry bin; ln web bin/my-service; more=bin; image LINGER=0; docker rm web1
-			` + strings.Replace(fenced(s.t, "containers.md", "sh")[1], "10.0.0.4", "10.0.0.11", 1) + `registry applied web/$m:web1 --healthy; docker stop web1`), 20, `web/m`},
+			` + strings.Replace(fenced(s.t, "guides/containers.md", "sh")[1], "10.0.0.4", "10.0.0.11", 1) +
+			`registry applied web/$m:web1 --healthy; docker stop web1`), 20, `web/m`},
 		{"unhealthy", `printf 'FROM my-service\nHEALTHCHECK --interval=1s --retries=1 CMD ["/web", "/sick"]' | DOCKER_BUILDKIT=0 docker build -t my-service -
 			run d1; docker cp up1 d1:/sick`, 2, `down`},
 	})

@@ -10,10 +10,10 @@ import (
 	"rollcall/internal/server/node/nodetest"
 )
 
-// The requests of docs/api.md get the answers that it shows, but for numbers, times and versions.
+// The requests of docs/reference/api.md get the answers that it shows, but for numbers, times and versions.
 func TestDocumentedAPI(t *testing.T) {
 	runsLight(t)
-	d := openDocument(t, "docs/api.md")
+	d := openDocument(t, "docs/reference/api.md")
 	p := nodetest.StartProcess(t, nil, nodetest.AnyPort, "--name=a", "--data-dir="+t.TempDir())
 	term := openTerminal(t, nil, "env")
 	changing := regexp.MustCompile(`"\d{4}-\d\d-\d\dT[^"]*Z"|"rollcall":"[^"]*"|"id":"[0-9a-f]*"|\d{13,}|"ttl":1[0-5]`)

@@ -23,7 +23,7 @@ type autoscalingSite struct {
 
 // script returns the block that has some words.
 func (s *autoscalingSite) script(words string) string {
-	blocks := append(fenced(s.t, "autoscaling.md", "sh"), fenced(s.t, "cloud-hooks.md", "sh")...)
+	blocks := append(fenced(s.t, "guides/autoscaling.md", "sh"), fenced(s.t, "guides/cloud-hooks.md", "sh")...)
 	block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, words) })]
 	setUp := "cd " + s.dir + "; export PATH=$PWD:$PATH no_proxy=127.0.0.1 " + strings.Join(s.aws.Environ(), " ") + "\n"
 	return onNode(s.site) + setUp + strings.NewReplacer(
@@ -88,7 +88,8 @@ func TestStatusOfJoinedCluster(t *testing.T) {
 		{"registry set /web/b 127.0.0.1:81 --ttl 600", 3, "register them in /services/web"},
 		{`registry rm /web/b; registry set /_access/tokens/old '{"id": "old", "role": "host", "services": ["web"], "reusable": true,
 			"created": "` + stamp(-360) + `", "expires": "` + stamp(5) + `"}'`, 3, "The reusable host token old expires"},
-		{"curl -sk --noproxy '*' " + s.Nodes[0].URL + "/metrics | grep -x 'rollcall_tokens_expiring 1'\n" + fenced(t, "autoscaling.md", "sh")[0], 0, "ok"},
+		{"curl -sk --noproxy '*' " + s.Nodes[0].URL + "/metrics | grep -x 'rollcall_tokens_expiring 1'\n" +
+			fenced(t, "guides/autoscaling.md", "sh")[0], 0, "ok"},
 	} {
 		runScript(t, ".", onNode(s)+step.script)
 		if code, out := outcome(s.Command(t.Context(), "status")); code != step.code || !strings.Contains(out, step.want) {

@@ -18,10 +18,10 @@ const consulHealth = `[
  {"Node": {"Address": "10.0.2.2"}, "Service": {"ID": "fe2", "Address": "10.0.3.2", "Port": 8081, "Meta": {"zone": "a"}}},
  {"Node": {"Address": "10.0.2.3"}, "Service": {"ID": "fe3", "Port": 8082, "Meta": {"other": "x"}}}]`
 
-// The bridge of docs/migrate-consul.md writes values that lbsync takes, one for each instance.
+// The bridge of docs/guides/migrate-consul.md writes values that lbsync takes, one for each instance.
 func TestDocumentedConsulBridge(t *testing.T) {
 	runsLight(t)
-	d := openDocument(t, "docs/migrate-consul.md")
+	d := openDocument(t, "docs/guides/migrate-consul.md")
 	bridge := d.sh("while sleep 10")
 	d.sh("registry join ")
 	d.sh("consul kv export ")

@@ -68,7 +68,7 @@ const (
 func writeDeployExamples(t *testing.T, d *nodetest.LbsyncDir, addresses map[string]string, deploy http.HandlerFunc) {
 	t.Helper()
 	names := slices.Sorted(maps.Keys(addresses))
-	scripts := fenced(t, "rolling-deploy.md", "sh")
+	scripts := fenced(t, "guides/rolling-deploy.md", "sh")
 	for name, text := range map[string]string{
 		"deploy-all": scripts[0],
 		"pre":        scripts[1],
@@ -88,7 +88,7 @@ func writeDeployExamples(t *testing.T, d *nodetest.LbsyncDir, addresses map[stri
 	}
 	d.Write(t, "inventory.ini", "[web]\n"+strings.Join(names, "\n"))
 	onHost := regexp.MustCompile("deploy-my-service|check-page")
-	d.Write(t, "play.yml", onHost.ReplaceAllString(fenced(t, "rolling-deploy.md", "yaml")[0], "ssh {{ inventory_hostname }} $0"))
+	d.Write(t, "play.yml", onHost.ReplaceAllString(fenced(t, "guides/rolling-deploy.md", "yaml")[0], "ssh {{ inventory_hostname }} $0"))
 }
 
 // runScript runs a shell script in a directory.

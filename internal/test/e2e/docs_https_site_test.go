@@ -75,11 +75,13 @@ func (s *httpsSite) fails(name, command, want string) {
 	s.prints(name, command+" >said 2>&1 || cat said", want)
 }
 
-// startCluster does what the quick start does. The web servers answer with the headers that name a scheme.
+// schemeServer starts a web server that answers with the headers that name a scheme.
+var schemeServer = strings.Replace(webServer, "from $(hostname)", `by \$http_x_forwarded_proto\$http_x_forwarded_ssl\$http_forwarded`, 1)
+
+// startCluster does what the quick start does.
 func (s *httpsSite) startCluster(secondNode string) {
 	s.t.Helper()
-	server := strings.Replace(webServer, "from $(hostname)", `by \$http_x_forwarded_proto\$http_x_forwarded_ssl\$http_forwarded`, 1)
-	s.runBlock(docBlock{where: "servers", text: server}, "vm1", "vm5")
+	s.runBlock(docBlock{where: "servers", text: schemeServer}, "vm1", "vm5")
 	s.do("vm1", "registry init")
 	s.do("vm5", strings.TrimSpace(s.do("vm1", "registry token create --role host --service web"))+" --port 8080")
 	s.onBalancers(s.balancerJoin())

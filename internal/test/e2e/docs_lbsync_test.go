@@ -14,7 +14,7 @@ import (
 // To need only three machines, the node is also the spare server, and the load balancer is also the server vm5.
 func TestConnectExistingHAProxy(t *testing.T) {
 	runsLong(t)
-	q := &quickstart{document: openDocument(t, "docs/existing-load-balancer.md"), machines: newMachines(t, 3)}
+	q := &quickstart{document: openDocument(t, "docs/guides/existing-load-balancer.md"), machines: newMachines(t, 3)}
 	const node, server, balancer = "vm1", "vm2", "vm3"
 	q.installPackage()
 	q.runBlock(docBlock{where: "servers", text: webServer}, node, server, balancer)

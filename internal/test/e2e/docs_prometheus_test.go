@@ -19,7 +19,7 @@ func prometheusBlocks(t *testing.T) *document {
 	d := &document{t: t}
 	addresses := strings.NewReplacer("10.0.0.6:4002", "127.0.0.1:4002", ", tls_config: *ca", ", refresh_interval: 1s, tls_config: *ca",
 		"  tls_config: *ca", "  refresh_interval: 1s\n        tls_config: *ca")
-	for _, section := range [][2]string{{"docs/metrics.md", "Scrape"}, {"docs/feeds.md", "Prometheus"}} {
+	for _, section := range [][2]string{{"docs/reference/metrics.md", "Scrape"}, {"docs/guides/feeds.md", "Prometheus"}} {
 		d.path = section[0]
 		page, err := os.ReadFile("../../../" + d.path)
 		must(t, err)

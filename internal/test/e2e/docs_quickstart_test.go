@@ -54,6 +54,7 @@ func runQuickstart(t *testing.T, proxy string) {
 	if got := q.run("curl http://10.0.0.6/\n"); !strings.HasPrefix(got, "hello from vm") {
 		t.Errorf("a visitor gets %q", got)
 	}
+	q.logsHost()
 	q.eventually("vm2", "registry status >/dev/null && echo fine || true", "fine")
 	t.Log(q.run("registry status\n"))
 
@@ -63,6 +64,16 @@ func runQuickstart(t *testing.T, proxy string) {
 	q.repeats(joins)
 	q.revokes()
 	q.uninstalls()
+}
+
+// logsHost finds a visit where tasks.md says that Debian's packages log it.
+func (q *quickstart) logsHost() {
+	q.t.Helper()
+	if q.proxy == "nginx" {
+		q.eventually("vm6", "cat /var/log/nginx/access.log", " 10.0.0.6 10.0.0.")
+		return
+	}
+	q.eventually("vm6", "journalctl -u haproxy", "rollcall.http web/s_10.0.0.")
 }
 
 // drainsBesideDownload takes a host out while a slow download from another one keeps an old worker. The packaged unit must allow that.
@@ -193,7 +204,7 @@ func (q *quickstart) repeats(joins map[string]string) {
 		q.t.Error("the load balancer has visitors, and a new certificate has restarted it")
 	}
 	for name, service := range map[string]string{"vm3": "web", "vm4": "api"} {
-		want := fmt.Sprintf("Registered /services/%s/%s as 10.0.0.%s:8080", service, name, name[2:])
+		want := fmt.Sprintf("Registered %s/%s as 10.0.0.%s:8080", service, name, name[2:])
 		if got := q.do(name, q.do("vm2", "registry token create --role host --service "+service)); !strings.Contains(got, want) {
 			q.t.Errorf("%s joins %s: %s", name, service, got)
 		}
@@ -224,7 +235,7 @@ func (q *quickstart) revokes() {
 	q.t.Log(q.do("vm3", "registry machines; registry token list"))
 }
 
-// uninstalls purges the package in the order of install.md. No key is left on a machine with two roles, and the load balancer
+// uninstalls purges the package in the order of upgrade.md. No key is left on a machine with two roles, and the load balancer
 // restarts with its hosts and routes.
 func (q *quickstart) uninstalls() {
 	q.t.Helper()

@@ -22,6 +22,8 @@ func TestReadme(t *testing.T) {
 		isTarget(t, place.root, d.sh(words))
 	}
 
+	d.take("console", "# registry init") // TestFirstSite runs it.
+
 	alone := d.sh("make build\nbin/registry serve ")
 	one.begin(alone)
 	one.waitFor(alone, one.errs.String, "node is up")

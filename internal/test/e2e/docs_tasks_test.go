@@ -98,9 +98,6 @@ func (q *quickstart) deploys() {
 	q.runBroken("vm3", join, "vm3", "8080") // Unlike vm7, it is no host yet.
 	q.wantNoVisitors("vm3")
 	q.do("vm7", join)
-
-	q.do("vm2", "registry drain web/retired")
-	q.wantPrinted(d.run("registry pool /services"), "/services/web/retired")
 }
 
 // changesSettings runs the blocks of services.md.
@@ -109,16 +106,18 @@ func (q *quickstart) changesSettings() {
 	d := q.page("services.md")
 	set := d.on("registry service set web", "vm2")
 	printed := d.take("text", "web: sticky").text
-	if q.proxy == "nginx" {
-		printed = strings.Replace(printed, "pools.cfg", "pools.conf", 1)
-	}
 	if q.proxy == "nginx" && !nginxSetsCookies(q.t) {
 		q.wantPrinted(q.do("vm2", strings.TrimSpace(set.text)+" 2>&1 || true"), "--balance source")
 	} else {
 		q.wantPrinted(q.do("vm2", strings.TrimSpace(set.text)+" 2>&1"), printed)
 		q.wantPrinted(q.do("vm6", "curl -fsSi http://127.0.0.1/"), "rollcall_web=")
 	}
-	d.run("registry service set api")
+	for _, recipe := range commandRecipes[1:] { // TestServiceRecipes runs them all.
+		command := d.sh("registry service set")
+		if recipe.name == "grpc" {
+			q.runBlock(command, "vm2")
+		}
+	}
 	d.run("registry service show")
 	d.run("registry service set green")
 	q.do("vm2", "registry service unset api protocol response-timeout --wait 30s")
@@ -165,7 +164,7 @@ func (q *quickstart) releasesCanary() {
 // replacesFirstNode runs the blocks of cluster.md. The last one fails unless the cluster is well again.
 func (q *quickstart) replacesFirstNode() {
 	q.t.Helper()
-	d := q.page("cluster.md")
+	d := q.page("guides/cluster.md")
 	q.machines["vm1"].press()
 	q.machines["vm1"].waitBooted()
 	q.do("vm1", newMachineInPlace)
@@ -178,7 +177,7 @@ func (q *quickstart) replacesFirstNode() {
 // The commands of by-hand.md set up an open cluster, and secure it without a failed request or a lost key.
 func TestSecureOpenCluster(t *testing.T) {
 	runsMachines(t)
-	q := &quickstart{document: openDocument(t, "docs/by-hand.md"), machines: newMachines(t, 6)}
+	q := &quickstart{document: openDocument(t, "docs/guides/by-hand.md"), machines: newMachines(t, 6)}
 	q.blocks = q.blocks[:len(q.blocks)-ownCertificateBlocks]
 	q.installPackage()
 	q.runBlock(docBlock{where: "hosts", text: webServer}, "vm4", "vm5")

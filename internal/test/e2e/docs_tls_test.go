@@ -24,7 +24,7 @@ const ownCertificateBlocks = 3
 // The commands of by-hand.md make certificates that a node takes, and so does lbsync with the settings of tls.md.
 func TestDocumentedTLS(t *testing.T) {
 	runsLight(t)
-	d := openDocument(t, "docs/by-hand.md")
+	d := openDocument(t, "docs/guides/by-hand.md")
 	d.blocks = d.blocks[len(d.blocks)-ownCertificateBlocks:]
 	dir := t.TempDir()
 	term := openTerminal(t, nil, "env", "--chdir", dir)
@@ -40,7 +40,7 @@ func TestDocumentedTLS(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 
-	d = openDocument(t, "docs/tls.md")
+	d = openDocument(t, "docs/reference/tls.md")
 	d.sh("openssl x509 ") // TestRenewCA runs it.
 	port := d.take("yaml", "listen: 10.0.0.6:4002\nlisten_tls: ")
 	l := nodetest.NewLbsyncDir(t, nodetest.Endpoints(nodetest.StartRegistry(t, http.StatusOK, nodetest.ListingOfTwo)))
@@ -89,7 +89,7 @@ func TestRenewCA(t *testing.T) {
 	own, err := enroll.ReadCert(node.Path("var/lib/rollcall/node/cert.pem"))
 	must(t, err, node.Write(file, string(expired)), node.Write("var/lib/rollcall/node/cert.pem", string(pki.EncodeCerts(own))+string(expired)))
 	dir := t.TempDir()
-	runScript(t, dir, strings.ReplaceAll(fenced(t, "tls.md", "sh")[0], "/etc/rollcall", node.Path("etc/rollcall")))
+	runScript(t, dir, strings.ReplaceAll(fenced(t, "reference/tls.md", "sh")[0], "/etc/rollcall", node.Path("etc/rollcall")))
 	renewed, err := os.ReadFile(dir + "/ca.pem")
 	must(t, err)
 	install(renewed)

@@ -28,7 +28,7 @@ func TestStickyDeployNeedsEvidence(t *testing.T) {
 	s.visitDuring(func(string, int) testsite.Visit { return client.ask() }, func() {
 		s.mustRun(t, "undrain", first.Key, "--wait=1m")
 		code, out := outcome(s.Command(t.Context(), "drain", second.Key, "--min-healthy=1", "--down", "--wait=10s"))
-		if code != 5 || !strings.Contains(out, "too few good answers from "+first.Key) {
+		if code != 5 || !strings.Contains(out, "too few good answers from "+first.label()) {
 			t.Fatalf("the drain of the only tried host exits with %d:\n%s", code, out)
 		}
 		s.awaitPages(t, s.hosts...)

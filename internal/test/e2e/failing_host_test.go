@@ -38,10 +38,10 @@ func TestRetriesHideNoHost(t *testing.T) {
 	if !metricIs("failed_requests_total", "[01]") {
 		t.Error("visitors have lost more than the request that turns retries on")
 	}
-	problem := bad.Key + ": " + traffic.HostFault
+	problem := bad.label() + ": " + traffic.HostFault
 	lbtest.Eventually(t, time.Minute, "the page names the host", func() bool { return strings.Contains(s.page(t, "/ui"), problem) })
 	code, out := s.ask(t.Context(), "status")
-	if code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+bad.Key) {
+	if code != 3 || !strings.Contains(out, problem) || !strings.Contains(out, "registry drain "+bad.label()) {
 		t.Errorf("status exits with %d:\n%s", code, out)
 	}
 

@@ -59,7 +59,7 @@ func (s *browsedSite) checkUploadMemory(t *testing.T, scheme string) {
 	}
 }
 
-// A stalled upload costs a load balancer about one window, not its whole size. The figures are for docs/performance.md.
+// A stalled upload costs a load balancer about one window, not its whole size. The figures are for docs/design/performance.md.
 func TestHTTPSUploadMemory(t *testing.T) {
 	runsLong(t)
 	for _, program := range []string{"haproxy", "nginx"} {

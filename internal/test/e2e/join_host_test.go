@@ -43,7 +43,7 @@ func TestJoinSaysWhatHappened(t *testing.T) {
 		want  string
 	}{
 		{"--check /missing --wait 6s", 5, "404"}, // The agent counts the service as down after 4 seconds.
-		{"--check /", 0, "Registered /services/web/vm4 as 10.0.0.4:8080"},
+		{"--check /", 0, "Registered web/vm4 as 10.0.0.4:8080"},
 		{"--check /missing", 1, "is up, and keeps its settings"},
 		{"--port 8081", 1, "nothing listens on port 8081"},
 	} {
@@ -71,8 +71,8 @@ func TestJoinFromLaunchTemplate(t *testing.T) {
 	l, node, lb := newRentedCluster(t, "")
 	old, next := l.newRented(4), l.newRented(5)
 	next.name = old.name
-	token := node.invite(strings.TrimPrefix(fenced(t, "autoscaling.md", "sh")[0], "registry token create")).Token
-	_, line, _ := strings.Cut(fenced(t, "autoscaling.md", "yaml")[0], "  - ")
+	token := node.invite(strings.TrimPrefix(fenced(t, "guides/autoscaling.md", "sh")[0], "registry token create")).Token
+	_, line, _ := strings.Cut(fenced(t, "guides/autoscaling.md", "yaml")[0], "  - ")
 	line = strings.NewReplacer("rc-host-...", token, ",10.0.0.2,10.0.0.3", "").Replace(line) + " --wait 1m"
 	old.serve(":8080")
 	next.serve(":8080")
@@ -96,7 +96,7 @@ func TestJoinFromLaunchTemplate(t *testing.T) {
 	joins.Wait()
 	lb.awaitHosts(old)
 
-	joins.Go(func() { next.says(line, "Registered /services/web/vm4 as 10.0.0.5:8080") })
+	joins.Go(func() { next.says(line, "Registered web/vm4 as 10.0.0.5:8080") })
 	lbtest.Eventually(t, 30*time.Second, "the name is refused", func() bool { return strings.Contains(node.read("var/log/rollcall-registry.log"), "another --name") })
 	old.end(syscall.SIGTERM)
 	joins.Wait()
@@ -133,7 +133,7 @@ func TestJoinDocker(t *testing.T) {
 	host := l.newRented(4)
 	host.env = []string{"DOCKER_HOST=unix://" + host.path("d.sock")}
 	join := func(service string) string {
-		return strings.Replace(fenced(t, "docker.md", "sh")[0], "rc-host-...", node.invite("--role host --service "+service).Token, 1)
+		return strings.Replace(fenced(t, "guides/docker.md", "sh")[0], "rc-host-...", node.invite("--role host --service "+service).Token, 1)
 	}
 	host.refuses(join("web"), 1, "start Docker")
 	host.serve(":8080")
@@ -141,7 +141,7 @@ func TestJoinDocker(t *testing.T) {
 	serveDocker(t, host.path("d.sock"), "web", "api")
 	host.says(join("web"), "Join again with a token for api")
 	lb.awaitHosts(host)
-	host.says(join("api"), "Registered /services/api/vm4:api1 as 10.0.0.4:8081")
+	host.says(join("api"), "Registered api/vm4:api1 as 10.0.0.4:8081")
 	if file := host.read("etc/rollcall/register.d/_docker.yaml"); !strings.Contains(file, forwardedLine) {
 		t.Errorf("the checks of containers lack the header:\n%s", file)
 	}

@@ -27,14 +27,14 @@ func (s *rootDir) answersAlone(host *rootDir) {
 // An application on loopback gets the requests of its own machine's load balancer, and no other load balancer takes it for what
 // listens on its own loopback.
 func TestApplicationOnLoopback(t *testing.T) {
-	testApplicationOnLoopback(t, (*rootDir).installHAProxy, "pools.cfg")
+	testApplicationOnLoopback(t, (*rootDir).installHAProxy)
 }
 
 func TestApplicationOnLoopbackWithJoinedNginx(t *testing.T) {
-	testApplicationOnLoopback(t, (*rootDir).installNginx, "pools.conf")
+	testApplicationOnLoopback(t, (*rootDir).installNginx)
 }
 
-func testApplicationOnLoopback(t *testing.T, install func(*rootDir), pools string) {
+func testApplicationOnLoopback(t *testing.T, install func(*rootDir)) {
 	t.Helper()
 	runsLight(t)
 	l := newClosedLab(t)
@@ -52,9 +52,9 @@ func testApplicationOnLoopback(t *testing.T, install func(*rootDir), pools strin
 	first.answersAlone(first)
 	first.eventually("status", "Status:          ok")
 
-	second.says(balancer, "cannot reach /services/web/vm1: "+onlyLoopback)
-	first.eventually("status", "vm2 "+pools+" cannot reach /services/web/vm1: "+onlyLoopback)
-	first.says("applied web/vm1 --healthy", "vm2 "+pools+": cannot reach it")
+	second.says(balancer, "cannot reach web/vm1: "+onlyLoopback)
+	first.eventually("status", "vm2 cannot reach web/vm1: "+onlyLoopback)
+	first.says("applied web/vm1 --healthy", "vm2: cannot reach it")
 	if got := second.visit(); strings.Count(got, "<h1>503 Service") != 6 {
 		t.Errorf("the visitors of the second load balancer get %q", got)
 	}
@@ -65,12 +65,12 @@ func testApplicationOnLoopback(t *testing.T, install func(*rootDir), pools strin
 	first.eventually("status", "Status:          ok")
 
 	// The other load balancer keeps using the same address on loopback.
-	first.says("drain web/vm1 --wait 20s", "vm1 "+pools+": has no session with it")
+	first.says("drain web/vm1 --wait 20s", "vm1: has no session with it")
 	second.answersAlone(second)
 	if got := first.visit(); strings.Contains(got, "10.0.0.") {
 		t.Errorf("after the drain, visitors get %q", got)
 	}
-	first.says("undrain web/vm1 --wait 20s", "vm1 "+pools+": serves it")
+	first.says("undrain web/vm1 --wait 20s", "vm1: serves it")
 	first.answersAlone(first)
 
 	first.serve("10.0.0.1:8080")

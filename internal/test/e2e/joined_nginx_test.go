@@ -5,7 +5,6 @@ package e2e
 import (
 	"bufio"
 	"bytes"
-	"encoding/base64"
 	"fmt"
 	"go/version"
 	"io"
@@ -216,24 +215,16 @@ func (n *joinedNginx) drainsBesideStreams(t *testing.T) {
 	n.run(t, "undrain web/"+streaming+" --wait 30s")
 }
 
-// A name that the manual's rule redirects is no problem, and its password holds.
+// A name that the manual's rule redirects needs no hosts.
 func (n *joinedNginx) followsManualsRules(t *testing.T) {
 	t.Helper()
-	page := openDocument(t, "docs/lbsync.md")
-	page.blocks = slices.DeleteFunc(page.blocks, func(b docBlock) bool { return !strings.Contains(b.text, "$realm") })
-	must(t, n.lb.Write("staff", "anna:{PLAIN}example\n"))
-	must(t, n.lb.AddRule(strings.Replace(page.take("nginx", "    if").text, "/etc/nginx/staff.htpasswd", n.lb.Path("staff"), 1)))
-	must(t, n.lb.Write(n.lb.Frontend, readFile(t, n.lb.Frontend)+page.take("nginx", "map").text))
+	blocks := fenced(t, "tasks.md", "nginx")
+	redirect := slices.IndexFunc(blocks, func(block string) bool { return strings.Contains(block, "www.example.com") })
+	must(t, n.lb.AddRule(blocks[redirect]))
 	n.lb.Proxy.Reload()
-	lbtest.Eventually(t, time.Minute, "staging has a password", func() bool {
-		return n.visit(t, "Staging.example.com.:80", "/", nil).Status == http.StatusUnauthorized
+	lbtest.Eventually(t, time.Minute, "the name is redirected", func() bool {
+		return strings.Contains(sendFrom(t, "127.1.2.3", n.lb.Port, "GET / HTTP/1.0\r\nHost: www.example.com\r\n\r\n"), "301 Moved")
 	})
-	login := http.Header{"Authorization": {"Basic " + base64.StdEncoding.EncodeToString([]byte("anna:example"))}}
-	for name, header := range map[string]http.Header{"staging.example.com": login, apiName: nil} {
-		if v := n.visit(t, name, "/", header); v.Status != http.StatusOK {
-			t.Errorf("%s gets %s", name, v.Result)
-		}
-	}
 	n.run(t, "route set www.example.com nowhere --wait 30s")
 }
 

@@ -70,10 +70,11 @@ func (m *vrrpMachine) hasAddress() bool {
 	return strings.Contains(string(out), m.lab.subnet+".10/")
 }
 
-// The keepalived.conf of docs/lbsync.md moves the address when HAProxy or its machine dies, and no request fails at their return.
+// The keepalived.conf of docs/guides/load-balancers.md moves the address when HAProxy or its machine dies,
+// and no request fails at their return.
 func testNetnsKeepalived(t *testing.T) {
 	l := newLab(t)
-	blocks := fenced(t, "lbsync.md", "text")
+	blocks := fenced(t, "guides/load-balancers.md", "text")
 	conf := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, "vrrp_instance") })]
 	host := lbtest.Serve(t, l.subnet+".254:0", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "ok") // The test sees what is missing.

@@ -13,7 +13,8 @@ import (
 const (
 	// schedulingSlack is for a busy machine. Two identical HAProxys already differ by a check interval, as their checks are out of phase.
 	schedulingSlack = time.Second
-	// lateFailover is the limit in docs/lbsync-decisions.md: how much longer a failover to a backup takes if lbsync dies while failing open.
+	// lateFailover is the limit in docs/design/lbsync-decisions.md:
+	// how much longer a failover to a backup takes if lbsync dies while failing open.
 	lateFailover = 3500 * time.Millisecond
 	// overloadRecovery is another limit there: how long the last slow hosts of an overload have to recover.
 	overloadRecovery = 5 * time.Second
@@ -122,7 +123,8 @@ func (s *comparedSite) judgeShares(one *side, rollcall, static testsite.Visits, 
 	return nil
 }
 
-// keepsAllShares returns the service that had all visitors when lbsync died, if it is dead. That is a limit in docs/lbsync-decisions.md.
+// keepsAllShares returns the service that had all visitors when lbsync died, if it is dead.
+// That is a limit in docs/design/lbsync-decisions.md.
 func (s *comparedSite) keepsAllShares() string {
 	rank := map[string]int{}
 	for i, c := range s.lastLive.hosts {

@@ -82,7 +82,7 @@ func (s *comparedSite) judgeOverload(one *side, answers map[string]testsite.Visi
 }
 
 // takenForOverload returns the wrong answers that a side may give because hosts look overloaded. A static HAProxy with a TCP check gives them
-// too. These are limits in docs/lbsync-decisions.md.
+// too. These are limits in docs/design/lbsync-decisions.md.
 func (s *comparedSite) takenForOverload(one *side) (answers []string) {
 	for _, service := range []string{defaultService, nextService} {
 		hosts := s.hostsOf(service)

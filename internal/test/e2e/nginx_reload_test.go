@@ -14,7 +14,7 @@ import (
 )
 
 // Without keepalive_min_timeout, nginx closes idle connections at each reload, whoever causes it. A client repeats a GET that crosses the
-// close, but not a POST. This is the only loss that docs/lbsync-decisions.md allows.
+// close, but not a POST. This is the only loss that docs/design/lbsync-decisions.md allows.
 
 const unansweredOnKept = "no answer on a kept connection"
 

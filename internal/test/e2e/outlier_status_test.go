@@ -46,15 +46,15 @@ func (s *site) awaitShare(t *testing.T, h *host, what string, least, most int64)
 // wantNamed checks all places where an operator looks for the broken host.
 func wantNamed(t *testing.T, s *site, bad *host) {
 	t.Helper()
-	note := regexp.MustCompile(`weight lowered by lb\d \S+, lb\d \S+: \d+ of \d+ requests failed in the last minute`)
+	note := regexp.MustCompile(`weight lowered by lb\d, lb\d: \d+ of \d+ requests failed in the last minute`)
 	pollSlowly(t, time.Minute, "the status names the host", func() bool {
 		code, out := outcome(s.Command(t.Context(), "status"))
-		return code == 3 && note.MatchString(out) && strings.Contains(out, "registry drain "+bad.Key)
+		return code == 3 && note.MatchString(out) && strings.Contains(out, "registry drain "+bad.label())
 	})
 	_, why := outcome(s.Command(t.Context(), "why", bad.Key))
 	_, pool := outcome(s.Command(t.Context(), "pool", defaultService))
 	page := s.page(t, "/ui")
-	if !regexp.MustCompile(strings.ReplaceAll(note.String(), ` \S+`, "")).MatchString(page) {
+	if !note.MatchString(page) {
 		t.Errorf("the host is not named on the page:\n%s", page)
 	}
 	for _, out := range []string{why, pool} {

@@ -97,7 +97,7 @@ haproxy:
     check: [HAPROXYBIN, -c, -f, DIR/mine.cfg, -f, "{file}"]
 `
 
-// HAProxy loads the operator's file and lbsync's one, as the refusal proposes and docs/recipes.md describes. Both may
+// HAProxy loads the operator's file and lbsync's one, as the refusal proposes and docs/guides/recipes.md describes. Both may
 // declare the same socket.
 func TestOwnFileBesideTheOperators(t *testing.T) {
 	runsLight(t)

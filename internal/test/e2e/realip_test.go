@@ -214,7 +214,7 @@ func TestRepeatedJoinOmitsTheEndedDifference(t *testing.T) {
 }
 
 func TestManualHasTheLinesOfRealIP(t *testing.T) {
-	blocks := fenced(t, "lbsync.md", "haproxy")
+	blocks := fenced(t, "guides/load-balancers.md", "haproxy")
 	blocks = slices.DeleteFunc(blocks, func(block string) bool { return !strings.Contains(block, "acl rc_front") })
 	for i, kind := range []string{"proxy-protocol", "X-Forwarded-For"} {
 		source, err := realip.Parse(kind + "=10.0.9.0/24")
@@ -279,7 +279,7 @@ func TestStatusNamesFrontendThatRefusesAll(t *testing.T) {
 			}
 		}
 	})
-	const refuses = ` pools.cfg: the frontend "rollcall.http" refuses all requests from ` + cloudIP
+	const refuses = `: the frontend "rollcall.http" refuses all requests from ` + cloudIP
 	var out string
 	pollSlowly(t, time.Minute, "the status names three load balancers", func() bool {
 		var code int

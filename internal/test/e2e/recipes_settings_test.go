@@ -16,7 +16,7 @@ import (
 	"rollcall/lbsync/lbtest"
 )
 
-// commandRecipes are the one-command recipes in docs/recipes.md, in their order. TestAppSettings tries some with real applications.
+// commandRecipes are the first commands of docs/services.md, in their order. TestAppSettings tries some with real applications.
 var commandRecipes = []struct {
 	name string
 	run  func(*commandRecipe, *testing.T)
@@ -30,6 +30,18 @@ var commandRecipes = []struct {
 	{"check", (*commandRecipe).check},
 	{"failopen", (*commandRecipe).failOpen},
 	{"retries", (*commandRecipe).retries},
+}
+
+// The commands of docs/services.md do what the page says. [quickstart.changesSettings] runs those that follow them.
+func TestServiceRecipes(t *testing.T) {
+	t.Parallel()
+	commands := fenced(t, "services.md", "sh")
+	for i, one := range commandRecipes {
+		t.Run(one.name, func(t *testing.T) {
+			runsLight(t)
+			one.run(newCommandRecipe(t, commands[i]), t)
+		})
+	}
 }
 
 // recipeQuiet is longer than the timeouts that [commandRecipe.start] can give HAProxy.

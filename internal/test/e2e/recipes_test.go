@@ -27,7 +27,7 @@ import (
 	"rollcall/lbsync/timing"
 )
 
-// A recipe is one example of docs/recipes.md, which runs on loopback addresses and in a directory of its own.
+// A recipe is one example of docs/guides/recipes.md, which runs on loopback addresses and in a directory of its own.
 type recipe struct {
 	blocks   []docBlock
 	yaml     string // what all recipes for HAProxy begin with
@@ -37,17 +37,10 @@ type recipe struct {
 	ports    map[string]string // those of the balancer, by those of the document
 }
 
-// The examples of docs/recipes.md do what they say.
+// The examples of docs/guides/recipes.md do what they say.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	d := openDocument(t, "docs/recipes.md")
-	for _, one := range commandRecipes {
-		command := d.sh("registry service set").text
-		t.Run(one.name, func(t *testing.T) {
-			runsLight(t)
-			one.run(newCommandRecipe(t, command), t)
-		})
-	}
+	d := openDocument(t, "docs/guides/recipes.md")
 	yaml, own := d.take("yaml", "endpoints:").text, d.take("haproxy", "global\n").text
 	for _, tt := range []struct {
 		name  string

@@ -52,6 +52,10 @@ func commandFacts(t *testing.T, path ...string) (all []string) {
 	if err != nil {
 		t.Fatalf("%v --help: %v", path, err)
 	}
+	if strings.Contains(string(out), `"registry help all"`) {
+		out, err = exec.CommandContext(t.Context(), "registry", "help", "all").Output()
+		must(t, err)
+	}
 	name := strings.Join(append([]string{"registry"}, path...), " ")
 	all = append(all, "command "+name)
 	above, flags, _ := strings.Cut(string(out), "\nFlags:\n")

@@ -107,9 +107,11 @@ func checkManualIsRun(t *testing.T, tree string, sequences map[string][]manualSt
 	}
 	pages, err := filepath.Glob(filepath.Join(tree, "docs/*.md"))
 	must(t, err)
+	inFolders, err := filepath.Glob(filepath.Join(tree, "docs/*/*.md"))
+	must(t, err)
 	listed := readExcused(t, notRunFile)
 	needed := map[string]bool{}
-	for _, path := range pages {
+	for _, path := range append(pages, inFolders...) {
 		page := filepath.Base(path)
 		for _, command := range commandsNotRun(readFile(t, path), run) {
 			needed[page] = true

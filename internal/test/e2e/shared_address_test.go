@@ -42,7 +42,7 @@ func TestJoinAtSharedAddress(t *testing.T) {
 		host.refuses("set /services/web/vm16:container "+foreign+":9000", 4, `repeat "registry join" with a valid token`)
 	}
 	second := admin.invite("--role host --service api")
-	host.says(second.Command, "/services/api/vm16 as 10.0.0.16:8080")
+	host.says(second.Command, "api/vm16 as 10.0.0.16:8080")
 	admin.run("token revoke " + second.ID)
 	host.says(second.Command, "already joined")
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/server/node/nodetest"
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
@@ -81,6 +82,9 @@ type host struct {
 	*testsite.App
 	testsite.Host
 }
+
+// label returns what messages call the host.
+func (h *host) label() string { return dirs.HostName(h.Key) }
 
 // workersPerHost is for hosts that can be overloaded.
 const workersPerHost = 4

@@ -29,7 +29,7 @@ func TestNginxReachesNoHost(t *testing.T) {
 
 	first.set(t, testsite.Healthy)
 	s.mustRun(t, "applied", first.Key, "--healthy")
-	s.awaitExit(t, 3, second.Key, "status")
+	s.awaitExit(t, 3, second.label(), "status")
 	s.awaitPages(t, first)
 
 	must(t, nginx.Configure("services: {"+defaultService+": {probe: none}}"))

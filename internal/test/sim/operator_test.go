@@ -69,7 +69,7 @@ func router(from snapshot.Source, wait time.Duration) routes.Operator {
 
 func drainHost(h *host, reason string) command {
 	return command{
-		h.subject(), string(pool.Drain), "drain " + h.key() + " --reason " + reason,
+		h.subject(), string(pool.Drain), "drain " + dirs.HostName(h.key()) + " --reason " + reason,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			return maintainer(from).Drain(ctx, h.key(), drains.DrainOptions{Mark: drain.Mark{Reason: reason}, Wait: wait})
 		},
@@ -83,7 +83,7 @@ func undrainHost(h *host, opts drains.UndrainOptions) command {
 		flag = " --reason " + opts.Reason
 	}
 	return command{
-		h.subject(), string(pool.Up), "undrain " + h.key() + flag,
+		h.subject(), string(pool.Up), "undrain " + dirs.HostName(h.key()) + flag,
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
 			opts.Wait = wait
 			return maintainer(from).Undrain(ctx, h.key(), opts)

@@ -22,6 +22,8 @@ type BalancerOptions struct {
 	JoinFlags []string
 	// Bind is the IP:PORT for visitors. Default: a free port at 127.0.0.1.
 	Bind string
+	// HasAccessLog makes a fresh load balancer log requests as Debian's package does, but to [Balancer].AccessLog.
+	HasAccessLog bool
 }
 
 // A Balancer is a machine with HAProxy or nginx, and lbsync.
@@ -32,6 +34,8 @@ type Balancer struct {
 	Port, Status string
 	// Pools is the path of lbsync's file, and Frontend that of the operator's. Only HAProxy has the sockets.
 	Pools, Frontend, RuntimeSocket, MasterSocket string
+	// AccessLog is a path; empty for none.
+	AccessLog string
 
 	bind      string
 	joinFlags []string
@@ -104,6 +108,9 @@ func (s *Site) JoinBalancer(ctx context.Context, o BalancerOptions) (*Balancer, 
 		return nil, err
 	}
 	_, b.Port, _ = strings.Cut(b.bind, ":")
+	if o.HasAccessLog {
+		b.AccessLog = b.Path("var/log/proxy.log") // HAProxy's output goes there.
+	}
 	install := b.installHAProxy
 	switch {
 	case o.Nginx && o.IsFresh:
@@ -123,6 +130,9 @@ func (b *Balancer) installHAProxy(ctx context.Context) error {
 	text := b.fill(packagedHAProxy)
 	if _, err := os.Stat(packagedErrorPage); err == nil {
 		text += "    errorfile 503 " + packagedErrorPage + "\n"
+	}
+	if b.AccessLog != "" {
+		text += "    log stdout format raw local0\n    option httplog\n"
 	}
 	if err := b.Write(HAProxyFile, text); err != nil {
 		return err
@@ -145,8 +155,12 @@ func (b *Balancer) installFreshNginx(ctx context.Context) error {
 	}
 	b.Pools = b.Path("etc/nginx/pools.conf")
 	b.Frontend = b.Path("etc/nginx/conf.d/frontend.conf")
+	text := b.fill(PackagedNginx)
+	if b.AccessLog != "" {
+		text = strings.Replace(text, "access_log off", "access_log "+b.AccessLog, 1)
+	}
 	// nginx's workers pass through the site's directory.
-	if err := errors.Join(b.Write(NginxFile, b.fill(PackagedNginx)), os.Chmod(b.site.dir, 0o755)); err != nil {
+	if err := errors.Join(b.Write(NginxFile, text), os.Chmod(b.site.dir, 0o755)); err != nil {
 		return err
 	}
 	return j.freshBalancer(ctx, b)

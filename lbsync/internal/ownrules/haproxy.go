@@ -156,6 +156,8 @@ func classifyAction(words []string) (kind reports.RuleKind, public []string) {
 func classifyRequest(words []string) (kind reports.RuleKind, public []string) {
 	status := haproxyconf.After(words, "status") + haproxyconf.After(words, "deny_status")
 	switch action := words[1]; {
+	case status == "413": // A limit on uploads is tuning, like nginx's client_max_body_size.
+		return "", nil
 	case action == "auth":
 		return reports.PasswordRules, words[:2]
 	case action == "allow", haproxyroutes.Denies(words):

@@ -139,3 +139,33 @@ func TestNginx(t *testing.T) {
 		return OfNginx(nginxconf.ReadSome(path, func(string) bool { return true }))
 	})
 }
+
+// Each recipe of the manual has the same kinds of rules in both programs, or the status would call a mixed pair different.
+func TestRecipesHaveTheSameKinds(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/tasks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "main")
+	compared := 0
+	for recipe := range strings.SplitSeq(string(page), "\n## ") {
+		_, haproxy, hasLines := strings.Cut(recipe, "```haproxy\n")
+		if !hasLines {
+			continue
+		}
+		compared++
+		_, nginx, _ := strings.Cut(recipe, "```nginx\n")
+		haproxy, _, _ = strings.Cut(haproxy, "```")
+		nginx, _, _ = strings.Cut(nginx, "```")
+		write(t, path, "http { server { listen 80;\n"+nginx+"} }")
+		ofNginx := OfNginx(nginxconf.ReadSome(path, func(string) bool { return true }))
+		ofHAProxy := OfHAProxy(haproxyconf.Parse(&haproxyconf.File{Path: path, Text: "frontend web\nmode http\n" + haproxy}))
+		want := slices.Sorted(maps.Keys(ofNginx.Kinds))
+		if got := slices.Sorted(maps.Keys(ofHAProxy.Kinds)); !slices.Equal(got, want) {
+			t.Errorf("%sis %v, but\n%sis %v", haproxy, got, nginx, want)
+		}
+	}
+	if compared < 6 {
+		t.Errorf("only %d recipes found", compared)
+	}
+}

@@ -8,7 +8,7 @@ type Difference struct {
 	Etcd, Rollcall, Reason string
 }
 
-// Differences is the whole list. docs/api.md shows the same rows, and each must be met by at least one test.
+// Differences is the whole list. docs/reference/api.md shows the same rows, and each must be met by at least one test.
 func Differences() []Difference {
 	return []Difference{
 		{

@@ -10,7 +10,7 @@
 // values of X-Raft-* and X-Etcd-Cluster-Id (not their presence), and the order of listings that were not asked to be sorted.
 //
 // Where Rollcall differs on purpose the step names an entry of [Differences] and says what each side must answer. That list
-// is the only one: docs/api.md must show the same rows, and an entry that no test exercises fails the run.
+// is the only one: docs/reference/api.md must show the same rows, and an entry that no test exercises fails the run.
 //
 // The tests run three kinds of target: the real etcd (`etcd --enable-v2`; the tests fail when it is missing), Rollcall with
 // renewal events, which is etcd to the letter, and Rollcall as it is by default, where a renewal is no event.

@@ -1,10 +1,10 @@
 # shellcheck shell=sh
-# The steps of TestKubernetesJoined: docs/kubernetes-pods.md, with the nodes vm1 and vm2, the host vm4 and the load balancer vm6.
+# The steps of TestKubernetesJoined: docs/guides/kubernetes-pods.md, with the nodes vm1 and vm2, the host vm4 and the load balancer vm6.
 
 ask() { vm 2 registry "$@"; }
 
 # token ROLE creates one as the manual does.
-token() { vm 2 sh -c "$(block kubernetes-pods.md "role $1")" | grep -om1 "rc-$1-[-a-z0-9]*"; }
+token() { vm 2 sh -c "$(block guides/kubernetes-pods.md "role $1")" | grep -om1 "rc-$1-[-a-z0-9]*"; }
 
 quick_start() {
 	vm 1 registry init --cert-lifetime 2m >printed
@@ -20,9 +20,9 @@ quick_start() {
 only_sync() {
 	kubectl create namespace shop
 	pods web
-	manual kubernetes-pods.md 'helm install' "s/rc-sync-\.\.\./$(token sync)/; s/10\.0\.0\./172.30.0.2/g"
+	manual guides/kubernetes-pods.md 'helm install' "s/rc-sync-\.\.\./$(token sync)/; s/10\.0\.0\./172.30.0.2/g"
 	kubectl label namespace rollcall pod-security.kubernetes.io/enforce=restricted --warnings-as-errors
-	manual kubernetes-pods.md 'label service'
+	manual guides/kubernetes-pods.md 'label service'
 	has 1 . k get statefulset,deployment -o name
 	soon has 3 '^(web-|vm4)' visit 9 172.30.0.26
 }

@@ -1,12 +1,12 @@
 # shellcheck shell=sh
-# The steps of TestKubernetesSecure: docs/kubernetes.md, with the host vm4 and the load balancer vm6.
+# The steps of TestKubernetesSecure: docs/guides/kubernetes.md, with the host vm4 and the load balancer vm6.
 
 ask() { k exec rollcall-0 -- /registry "$@"; }
 
 install() {
 	kubectl create namespace shop
 	pods web
-	manual kubernetes.md 'helm install'
+	manual guides/kubernetes.md 'helm install'
 	kubectl label namespace rollcall pod-security.kubernetes.io/enforce=restricted --warnings-as-errors
 }
 
@@ -20,14 +20,14 @@ only_routes() {
 }
 
 pods_register() {
-	manual kubernetes.md 'label service'
+	manual guides/kubernetes.md 'label service'
 	soon curl -f http://rollcall-balancer.rollcall
 }
 
 machines_join() {
 	publish_balancer --set cluster.certLifetime=3m
 	publish rollcall 172.31.0.1 &
-	manual kubernetes.md cluster.address >printed
+	manual guides/kubernetes.md cluster.address >printed
 	for n in 4 6; do echo 172.31.0.1 rollcall.example.com | vm "$n" tee -a /etc/hosts; done
 	web_server 4
 	vm 4 sh -c "$(tail -1 printed)"
@@ -134,15 +134,15 @@ new_address() {
 }
 
 new_version() {
-	manual kubernetes.md image.tag=1.2.4
+	manual guides/kubernetes.md image.tag=1.2.4
 	has 0 :1.2.3 k get statefulset,deployment -o wide
 	soon ask status
 }
 
 restore() {
-	manual kubernetes.md 'backup -'
+	manual guides/kubernetes.md 'backup -'
 	ask rm /creds/db
-	manual kubernetes.md 'registry restore'
+	manual guides/kubernetes.md 'registry restore'
 	rolled rollcall
 	has 1 swordfish ask get /creds/db
 	soon ask status
