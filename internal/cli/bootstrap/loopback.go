@@ -141,11 +141,9 @@ func (b *balancerRole) warnOfLoopbackHosts(ctx context.Context, c *client.Client
 		}
 	}
 	keys = slices.DeleteFunc(keys, func(key string) bool { return hasOwn[path.Dir(key)] })
-	for i, key := range keys {
-		keys[i] = dirs.HostName(key)
-	}
 	if len(keys) > 0 {
 		b.say("Warning: this load balancer cannot reach %s: the application listens only on the loopback of another machine.\n"+
-			`Make it listen on that machine's address, and repeat "registry join" there. Or run it on this machine too.`, status.Some(keys))
+			`Make it listen on that machine's address, and repeat "registry join" there. Or run it on this machine too.`,
+			status.Some(dirs.HostNames(keys)))
 	}
 }

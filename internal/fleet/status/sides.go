@@ -141,11 +141,11 @@ func (s *Status) rollback(r *Route) string {
 	works := func(name string) bool {
 		return s.sides[name] != nil && s.sides[name].health == OK && !s.sides[name].hasFailed && s.hostsOf(name).Healthy > 0
 	}
-	previous := s.previous[r.Name]
-	isRefuge := func(name string) bool { return works(name) && !isCanary(name, r.Target, previous) }
 	if r.Target.First != "" && r.Target.Among(works) == r.Target {
 		return ""
 	}
+	previous := s.previous[r.Name]
+	isRefuge := func(name string) bool { return works(name) && !isCanary(name, r.Target, previous) }
 	to := r.Target.Among(isRefuge)
 	if health, _ := s.countedHealth(r); health == Outage || r.Health == Outage {
 		to = cmp.Or(to, previous.Among(isRefuge))

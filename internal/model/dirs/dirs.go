@@ -84,3 +84,12 @@ func HostName(key string) string {
 	}
 	return key
 }
+
+// HostNames is [HostName] for several keys.
+func HostNames(keys []string) []string {
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = HostName(key)
+	}
+	return names
+}

@@ -18,7 +18,7 @@ func (o *Operator) warnIfService(ctx context.Context, t target) {
 	}
 	_, _, err := o.Get(ctx, path.Join(dirs.Services, string(t)))
 	if errors.Is(err, snapshot.ErrIsDir) {
-		o.warnf("%s is a service, and its hosts stay in use; for a maintenance page, see docs/tasks.md#show-a-maintenance-page", t[1:])
+		o.warnf("%s is a service, and its hosts stay in use; for a maintenance page, see docs/tasks.md#show-a-maintenance-page", t)
 	}
 }
 
@@ -26,7 +26,7 @@ func (o *Operator) warnIfService(ctx context.Context, t target) {
 func (o *Operator) adviseUndo(t target) {
 	name := string(t)
 	if t.isMachine() {
-		name = name[1:]
+		name = t.String()
 	}
 	const advice = `Hint:     if the name is wrong, run "registry undrain %s"; "registry hosts" lists the hosts`
 	fmt.Fprintln(o.Progress, text.Printable(fmt.Sprintf(advice, text.ShellWord(name))))

@@ -183,14 +183,5 @@ func (o *Operator) marks(ctx context.Context) (map[target]state, error) {
 	return all, err
 }
 
-// hostNames returns the hosts with some keys for a sentence.
-func hostNames(keys []string) string {
-	names := make([]string, len(keys))
-	for i, key := range keys {
-		names[i] = dirs.HostName(key)
-	}
-	return strings.Join(names, ", ")
-}
-
 // machineOf returns the machine that an entry is for.
 func machineOf(key, value string) target { return target("/" + hoststate.MachineOf(key, value)) }

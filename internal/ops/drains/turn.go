@@ -111,7 +111,7 @@ func (t *turn) awaitTurn(ctx context.Context) (err error) {
 		case !notYet && !wait.IsTransient(err):
 			return err
 		case isLast || time.Since(deadline) > claimTTL/2:
-			return fmt.Errorf("%s was not drained within %v: %w", hostNames(t.keys), t.opts.Wait, err)
+			return fmt.Errorf("%s was not drained within %v: %w", strings.Join(dirs.HostNames(t.keys), ", "), t.opts.Wait, err)
 		case !said[err.Error()]:
 			said[err.Error()] = true
 			fmt.Fprintf(t.Progress, "waiting: %v\n", err)
