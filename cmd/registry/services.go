@@ -54,7 +54,7 @@ func (f *overviewFlags) register(flags *pflag.FlagSet) {
 
 func (f *overviewFlags) source(app *cli) (snapshot.Source, error) {
 	c, err := f.client(app)
-	return snapshot.Source{Client: c, Reports: path.Clean("/" + f.reports)}, err
+	return snapshot.Source{Client: c, Reports: path.Clean("/" + f.reports), FullNames: f.json}, err
 }
 
 // withSource returns the action of a command that reads the cluster.

@@ -60,14 +60,14 @@ func New(c *client.Client, o Options) (*Waiter, error) {
 	case o.Healthy:
 		goal = hoststate.Healthy
 	}
-	return wait.ForHost(snapshot.Source{Client: c, Reports: o.Reports},
+	return wait.ForHost(snapshot.Source{Client: c, Reports: o.Reports, FullNames: true},
 		wait.Options{Key: o.Key, Goal: goal, ValueIsUnique: o.ValueIsUnique, Min: o.Min, Progress: o.Progress})
 }
 
 // Reports returns what the balancers report about a prefix, sorted by their names. Root is the directory of the reports. Reports of other
 // versions than this program's are left out. They are those of a time, or the present ones if that is zero.
 func Reports(ctx context.Context, c *client.Client, root, prefix string, at time.Time) (found []reports.Report, err error) {
-	all, err := snapshot.Source{Client: c, Reports: root, At: at}.BalancersOf(ctx, path.Clean("/"+prefix))
+	all, err := snapshot.Source{Client: c, Reports: root, At: at, FullNames: true}.BalancersOf(ctx, path.Clean("/"+prefix))
 	for _, b := range all {
 		if b.Prefix = prefix; b.Reports() {
 			found = append(found, b.Report)

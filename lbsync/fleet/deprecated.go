@@ -158,8 +158,7 @@ func (s Service) Hosts(now time.Time) []Host {
 			h.Note = string(h.Rejection)
 		}
 		all = append(all, Host{
-			h.Name, h.Machine, h.Addr, h.State, string(h.Traffic), h.Since, h.Weight, h.Zone, h.Left, h.ServedByFull,
-			h.Note, h.Fails, h.IsSilent, h.IsDrained,
+			h.Name, h.Machine, h.Addr, h.State, string(h.Traffic), h.Since, h.Weight, h.Zone, h.Left, h.ServedBy, h.Note, h.Fails, h.IsSilent, h.IsDrained,
 		})
 	}
 	return all

@@ -34,8 +34,8 @@ type Host struct {
 	// Check is why its health check has failed.
 	Check string `json:"check,omitempty"`
 
-	// These are Key and ServedBy for people.
-	name, servedBy string
+	// name is Key for people.
+	name string
 }
 
 // NewHosts converts the hosts of the service with a prefix.
@@ -44,8 +44,7 @@ func NewHosts(prefix string, hosts []hoststate.Summary) []Host {
 	for i, h := range hosts {
 		all[i] = Host{
 			Key: path.Join(prefix, h.Name), Service: prefix, Address: h.Addr, Machine: h.Machine, State: h.Word(), Traffic: h.Traffic, Weight: h.Weight,
-			Zone: h.Zone, TTL: int64(h.Left / time.Second), Drained: h.IsDrained, ServedBy: h.ServedByFull, Note: noteOf(h), Check: h.Check,
-			servedBy: h.ServedBy,
+			Zone: h.Zone, TTL: int64(h.Left / time.Second), Drained: h.IsDrained, ServedBy: h.ServedBy, Note: noteOf(h), Check: h.Check,
 		}
 	}
 	return all
@@ -86,7 +85,7 @@ func Hosts(snap *snapshot.Snapshot, name string) ([]Host, error) {
 func PrintHosts(w io.Writer, hosts []Host) error {
 	rows := [][]string{{"HOST", "ADDRESS", "STATE", "SERVED BY", "NOTE"}}
 	for _, h := range hosts {
-		rows = append(rows, []string{h.name, h.Address, h.State, h.servedBy, withCheck(h.Note, h.Check)})
+		rows = append(rows, []string{h.name, h.Address, h.State, h.ServedBy, withCheck(h.Note, h.Check)})
 	}
 	return text.PrintTable(w, rows)
 }

@@ -294,8 +294,8 @@ func printIncident(w io.Writer, incident *status.Incident, all bool) {
 	}
 	for _, other := range related {
 		line(other.Role+":", other.Text)
-		if all && other.Action != incident.Action {
-			line("", "-> "+other.Action)
+		if all && other.Advice() != incident.Advice() {
+			line("", "-> "+other.Advice())
 		}
 	}
 	if more := len(incident.Related) - len(related); more > 0 {

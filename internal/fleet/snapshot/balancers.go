@@ -21,6 +21,8 @@ type reported struct {
 	roster   hoststate.Roster
 	machines reports.Machines
 	index    uint64
+
+	hasFullNames bool
 }
 
 // in returns the files of a directory that is about no service.
@@ -36,8 +38,8 @@ func parseAll[T any](files []File, parse func(string) (T, error)) (all []T) {
 	return all
 }
 
-func newReported() *reported {
-	return &reported{byPrefix: map[string][]hoststate.Balancer{}, others: map[string][]File{}}
+func (s Source) newReported() *reported {
+	return &reported{byPrefix: map[string][]hoststate.Balancer{}, others: map[string][]File{}, hasFullNames: s.FullNames}
 }
 
 // add takes the files of a listing at or below a directory of reports. An unreadable report gets the prefix if there is one.
@@ -67,7 +69,9 @@ func (r *reported) enroll() *reported {
 	for _, f := range slices.Concat(r.in(reports.MemberDir), r.in(reports.AbsenceDir)) {
 		r.roster.Add(f.Key, f.Value)
 	}
-	r.shortenNames()
+	if !r.hasFullNames {
+		r.shortenNames()
+	}
 	return r
 }
 
@@ -90,12 +94,6 @@ func (r *reported) shortenNames() {
 			r.machines.Shorten(&balancers[i].Report)
 		}
 	}
-}
-
-// Machines returns the load balancers of each machine, as far as they are enrolled or report on some services.
-func (s Source) Machines(ctx context.Context, prefixes ...string) (reports.Machines, error) {
-	r, err := s.readReports(ctx, prefixes...)
-	return r.machines, err
 }
 
 // of returns the load balancers of some services, the silent ones too.
@@ -136,12 +134,12 @@ func (r *reported) servicesIn(dirs []string) (names []string) {
 
 // readAllReports needs one request for any number of services. After an error, the result is empty.
 func (s Source) readAllReports(ctx context.Context) (*reported, error) {
-	r := newReported()
+	r := s.newReported()
 	s.Store.beginReports()
 	for _, root := range s.Roots() {
 		l, err := s.read(ctx, root, true)
 		if err != nil {
-			return newReported(), err
+			return s.newReported(), err
 		}
 		r.add(s.Store, root, "", l)
 	}
@@ -158,19 +156,19 @@ func (s Source) readReports(ctx context.Context, prefixes ...string) (*reported,
 			return r, err
 		}
 	}
-	r := newReported()
+	r := s.newReported()
 	s.Store.beginReports()
 	for _, root := range s.Roots() {
 		for _, prefix := range prefixes {
 			l, err := s.read(ctx, path.Clean(reports.Dir(root, prefix)), false)
 			if err != nil {
-				return newReported(), err
+				return s.newReported(), err
 			}
 			r.add(s.Store, root, prefix, l)
 		}
 	}
 	if err := s.readOthers(ctx, r, reports.MemberDir, reports.AbsenceDir); err != nil {
-		return newReported(), err
+		return s.newReported(), err
 	}
 	return r.enroll(), nil
 }

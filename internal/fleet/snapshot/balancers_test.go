@@ -26,7 +26,7 @@ func TestBalancersWithoutMembers(t *testing.T) {
 			f.Value = report.Text()
 			files = append(files, f)
 		}
-		r := newReported()
+		r := Source{}.newReported()
 		r.add(nil, "/r", "", listing{files: files})
 		if got := r.enroll().balancers(); len(got) != tt.want {
 			t.Errorf("%s: got %+v, want %d load balancers", name, got, tt.want)

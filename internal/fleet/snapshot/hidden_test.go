@@ -20,7 +20,7 @@ func reportedSettings() (r *reported, key string) {
 		Header: reports.Header{Name: "lb1", Config: "f", Member: member.ID},
 		Groups: []setting.Group{{Services: []string{"db", "web"}}},
 	}
-	r = newReported()
+	r = Source{}.newReported()
 	r.add(nil, "/r", "",
 		listing{files: []File{fileOf(member.Key("/r"), member.Text()), fileOf(reports.Settings.Key("/r", report.Header), report.Text())}})
 	return r.enroll(), reports.Settings.Key("/r", report.Header)

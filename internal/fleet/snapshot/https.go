@@ -45,6 +45,14 @@ func NewHTTPS(keys, httpsReports, members []File, previous *HTTPS) *HTTPS {
 	return v
 }
 
+func (r *reported) https(keys []File, previous *HTTPS) *HTTPS {
+	v := NewHTTPS(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir), previous)
+	if !r.hasFullNames {
+		v.ShortenNames(v.Older)
+	}
+	return v
+}
+
 // PredatesHTTPS reports whether a member runs an lbsync that is too old for certificates. One that knows settings is new enough: if it
 // reports no certificates, its machine has not joined.
 func PredatesHTTPS(m reports.Member) bool { return !m.HTTPS && !m.Settings && !m.Ended }
@@ -65,7 +73,7 @@ func (v *HTTPS) For(site https.Site, routes *Routes) HTTPS {
 
 // ReadHTTPS returns all certificates and their reports. A previous value saves work, and may be nil.
 func (s Source) ReadHTTPS(ctx context.Context, previous *HTTPS) (*HTTPS, error) {
-	r := newReported()
+	r := s.newReported()
 	if err := s.readOthers(ctx, r, reports.HTTPS.Dir, reports.MemberDir); err != nil {
 		return nil, err
 	}
@@ -73,7 +81,7 @@ func (s Source) ReadHTTPS(ctx context.Context, previous *HTTPS) (*HTTPS, error) 
 	if err != nil {
 		return nil, err
 	}
-	return NewHTTPS(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir), previous), nil
+	return r.https(keys, previous), nil
 }
 
 func (s Source) addHTTPS(ctx context.Context, snap *Snapshot, r *reported) error {
@@ -114,7 +122,7 @@ func (d *decodedHTTPS) update(keys []File, r *reported) *HTTPS {
 	}
 	files := slices.Concat(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir))
 	if !slices.EqualFunc(files, d.files, isSame) {
-		*d = decodedHTTPS{NewHTTPS(keys, r.in(reports.HTTPS.Dir), r.in(reports.MemberDir), d.https), files}
+		*d = decodedHTTPS{r.https(keys, d.https), files}
 	}
 	return d.https
 }

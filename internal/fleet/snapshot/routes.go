@@ -40,6 +40,14 @@ func NewRoutes(routes, routeReports, members []File) *Routes {
 	return v
 }
 
+func (r *reported) routes(files []File) *Routes {
+	v := NewRoutes(files, r.in(reports.Routes.Dir), r.in(reports.MemberDir))
+	if !r.hasFullNames {
+		v.ShortenNames()
+	}
+	return v
+}
+
 // ReadRoutes returns all of them.
 func (s Source) ReadRoutes(ctx context.Context) (*Routes, error) {
 	l, err := s.read(ctx, dirs.Routes, true)
@@ -77,11 +85,11 @@ func (s Source) ReadMatchingRoutes(ctx context.Context, host, path string) (*Rou
 }
 
 func (s Source) withRouteReports(ctx context.Context, routes []File) (*Routes, error) {
-	r := newReported()
+	r := s.newReported()
 	if err := s.readOthers(ctx, r, reports.Routes.Dir, reports.MemberDir); err != nil {
 		return nil, err
 	}
-	return NewRoutes(routes, r.in(reports.Routes.Dir), r.in(reports.MemberDir)), nil
+	return r.routes(routes), nil
 }
 
 func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) error {
@@ -89,7 +97,7 @@ func (s Source) addRoutes(ctx context.Context, snap *Snapshot, r *reported) erro
 	if snap.Denied = append(snap.Denied, l.denied...); s.Store != nil {
 		snap.Routes = s.Store.routesOf(l.files, r)
 	} else {
-		snap.Routes = NewRoutes(l.files, r.in(reports.Routes.Dir), r.in(reports.MemberDir))
+		snap.Routes = r.routes(l.files)
 		snap.Routes.IsPartial = len(l.denied) > 0
 	}
 	return err
@@ -105,7 +113,7 @@ func (s *Store) routesOf(routes []File, r *reported) *Routes {
 	if s.routes != nil && slices.EqualFunc(files, s.routeFiles, isSame) && slices.Equal(secret, s.secretServices) {
 		return s.routes
 	}
-	v := NewRoutes(routes, r.in(reports.Routes.Dir), r.in(reports.MemberDir))
+	v := r.routes(routes)
 	v.IsPartial = slices.ContainsFunc(s.secret, func(dir string) bool { return IsAtOrBelow(dir, dirs.Routes) })
 	for i := range v.Reports {
 		report := &v.Reports[i]

@@ -30,9 +30,17 @@ func NewSettings(settings, settingReports, members []File) *Settings {
 	return v
 }
 
+func (r *reported) settings(files []File) *Settings {
+	v := NewSettings(files, r.in(reports.Settings.Dir), r.in(reports.MemberDir))
+	if !r.hasFullNames {
+		v.ShortenNames()
+	}
+	return v
+}
+
 // ReadSettings returns the entries of some services, and all reports.
 func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings, error) {
-	r := newReported()
+	r := s.newReported()
 	if err := s.readOthers(ctx, r, reports.Settings.Dir, reports.MemberDir); err != nil {
 		return nil, err
 	}
@@ -44,7 +52,7 @@ func (s Source) ReadSettings(ctx context.Context, services ...string) (*Settings
 		}
 		files = append(files, found...)
 	}
-	return NewSettings(files, r.in(reports.Settings.Dir), r.in(reports.MemberDir)), nil
+	return r.settings(files), nil
 }
 
 func (s Source) addSettings(ctx context.Context, snap *Snapshot, r *reported) error {
@@ -72,7 +80,7 @@ func (d *decodedSettings) update(entries []File, r *reported, hidden []string) *
 	if d.settings != nil && slices.EqualFunc(files, d.files, isSame) && slices.Equal(secret, d.secretServices) {
 		return d.settings
 	}
-	v := NewSettings(entries, r.in(reports.Settings.Dir), r.in(reports.MemberDir))
+	v := r.settings(entries)
 	v.remove(func(service string) bool {
 		dir := setting.ServiceDir(service)
 		overlaps := func(other string) bool { return IsAtOrBelow(dir, other) || IsAtOrBelow(other, dir) }

@@ -16,6 +16,7 @@ import (
 
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/model/traffic"
 	"rollcall/registry/client"
 )
@@ -37,6 +38,8 @@ type Snapshot struct {
 	Marks hoststate.Marks
 	// Roster has the enrolled load balancers. It is only in a snapshot of all services.
 	Roster hoststate.Roster
+	// Machines has the load balancers of each machine. It is only in a snapshot of all services, and not with [Source.FullNames].
+	Machines reports.Machines
 	// InTransition has the names in [hoststate.TransitionDir]. It is only in a snapshot of all services.
 	InTransition map[string]bool
 	// NoHistory is why missing hosts are unknown; nil if they are known.
@@ -101,7 +104,7 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	snap := &Snapshot{Denied: root.denied, Roster: r.roster}
+	snap := &Snapshot{Denied: root.denied, Roster: r.roster, Machines: r.machines}
 	followed := slices.DeleteFunc(r.prefixes(), func(prefix string) bool {
 		isDenied := isInAny(prefix, snap.Denied)
 		if isDenied {
@@ -113,7 +116,9 @@ func (s Source) readAllServices(ctx context.Context) (*Snapshot, *reported, erro
 	snap.kinds = classify(followed, r.offPrefixes(), root.files)
 	prefixes := slices.Sorted(maps.Keys(snap.kinds))
 	err = s.assemble(ctx, snap, prefixes, r.of(prefixes...), root.files, r)
-	snap.shortenNames(root.files)
+	if !s.FullNames {
+		snap.shortenNames(root.files)
+	}
 	snap.setMixedAside()
 	return snap, r, err
 }

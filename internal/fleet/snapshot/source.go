@@ -27,6 +27,8 @@ type Source struct {
 	OnlyFollowed bool
 	// WithHTTPS has [Source.Read] include the certificates for visitors, which may be megabytes.
 	WithHTTPS bool
+	// FullNames has messages say "/services/web/vm4" and "vm6 pools.cfg", as programs expect, and not "web/vm4" and "vm6".
+	FullNames bool
 }
 
 // Now returns the cluster's time. Read something first.

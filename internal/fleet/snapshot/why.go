@@ -29,11 +29,11 @@ func (h History) IsEmpty() bool { return len(h.Notes) == 0 && len(h.Hosts) == 0 
 func (s Source) History(ctx context.Context, name Name) (History, error) {
 	keys, findErr := s.Find(ctx, name)
 	if findErr == nil && len(keys) == 1 {
-		notes, err := s.Client.Why(ctx, keys[0])
+		notes, err := s.notes(ctx, keys[0])
 		return History{Notes: notes}, err
 	}
 	own, _ := name.Key()
-	notes, err := s.Client.Why(ctx, own)
+	notes, err := s.notes(ctx, own)
 	history := History{Notes: append([]client.Note{}, notes...)}
 	if errors.Is(findErr, ErrNoHost) {
 		return history, err
@@ -42,9 +42,22 @@ func (s Source) History(ctx context.Context, name Name) (History, error) {
 		return history, findErr
 	}
 	for _, key := range keys {
-		notes, hostErr := s.Client.Why(ctx, key)
+		notes, hostErr := s.notes(ctx, key)
 		err = cmp.Or(err, hostErr)
 		history.Hosts = append(history.Hosts, HostHistory{Key: key, Notes: append([]client.Note{}, notes...)})
 	}
 	return history, err
+}
+
+// notes returns what all nodes remember about a key. Nodes name load balancers in full.
+func (s Source) notes(ctx context.Context, key string) ([]client.Note, error) {
+	notes, err := s.Client.Why(ctx, key)
+	if s.FullNames || len(notes) == 0 {
+		return notes, err
+	}
+	r, _ := s.readReports(ctx, append(Above(key), "/")...) // Without the reports, the names stay full.
+	for i := range notes {
+		notes[i].Text = r.machines.ShortenText(notes[i].Text)
+	}
+	return notes, err
 }

@@ -86,7 +86,7 @@ func missingNode(n *Node, now time.Time) Problem {
 	return Problem{
 		Severity: Degraded, Kind: OfNode, Subject: n.Name,
 		Text:   "Node " + n.Name + " is missing since " + text.Clock(n.MissingSince, now) + " UTC",
-		Action: adviseStart(units[pki.Node], n.Name) + retire, startsMachine: true,
+		Action: "Start it." + retire, advice: adviseStart(units[pki.Node], n.Name) + retire,
 	}.at(origin{absentMachine, n.Name})
 }
 
@@ -121,17 +121,18 @@ func (s *Status) addBalancer(b snapshot.Balancer) {
 	case b.Silent:
 		state = BalancerSilent
 		forget := `run "registry balancers --forget ` + text.ShellWord(cmp.Or(b.ID, b.Name)) + `".`
-		action := adviseStart(units[pki.Balancer], b.Name) + " If it is retired, " + forget
-		isRevoked := s.isRevoked(pki.Balancer, b.Name)
+		action := "Start its lbsync. If it is retired, " + forget
+		advice := adviseStart(units[pki.Balancer], b.Name) + " If it is retired, " + forget
 		switch {
-		case isRevoked:
+		case s.isRevoked(pki.Balancer, b.Name):
 			action = "It is revoked, and keeps its last hosts. Stop its HAProxy or nginx, then " + forget
+			advice = ""
 		case s.isJoined(pki.Balancer, b.Name):
-			action += ` Then also run "` + revokeCommand(pki.Balancer, b.Name) + `".`
+			advice += ` Then also run "` + revokeCommand(pki.Balancer, b.Name) + `".`
 		}
 		s.add(Problem{
 			Severity: Unknown, Text: "Load balancer " + b.String() + " does not report, so it is unknown which hosts it serves",
-			Action: action, startsMachine: !isRevoked,
+			Action: action, advice: advice,
 			Kind: OfSilentBalancer, Subject: b.Keys[0],
 		}.at(origin{absentMachine, b.Name}))
 	case b.Stopped:

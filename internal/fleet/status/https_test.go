@@ -202,7 +202,7 @@ var tlsCases = []struct{ events, verdict, problem string }{
 	{"starting", "valid ok", ""},
 	{"new renewed unreported", "installing ok", ""},
 
-	{"new refused", "failed degraded", `NXDOMAIN. Likely cause: shop.x.test has no address -> Fix that cause, then run`},
+	{"new refused", "failed degraded", `NXDOMAIN. Likely cause: shop.x.test has no address -> Unless the cause lies with the CA, fix it`},
 	{"new refused others-refused", "failed degraded", "for n0.test, n1.test and 8 more: NXDOMAIN"},
 	{"new refused other-ca", "ordering ok", ""},
 	{"new abandoned", "failed degraded", "node n1 has not finished"},

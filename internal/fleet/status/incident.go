@@ -139,14 +139,14 @@ func (i *Incident) Remedy() string {
 			rollbacks += other.rollback
 		}
 	}
-	return rollbacks + i.machineAdvice() + strings.TrimPrefix(i.Action, i.rollback)
+	return rollbacks + i.machineAdvice() + strings.TrimPrefix(i.Advice(), i.rollback)
 }
 
 // machineAdvice returns how to start the node or load balancer whose absence lies behind an outage, and a space; empty for none.
 func (i *Incident) machineAdvice() string {
 	for _, other := range i.Related {
-		if i.isEffect && other.startsMachine {
-			return other.Action + " "
+		if i.isEffect && other.advice != "" && other.origins[0].kind == absentMachine {
+			return other.advice + " "
 		}
 	}
 	return ""

@@ -67,7 +67,8 @@ func (s *Status) isRevoked(role pki.Role, name string) (isRevoked bool) {
 // ofOffMachine returns a problem that ends when a machine is started, or retired with a command.
 func ofOffMachine(severity Health, what string, role pki.Role, name, command string) Problem {
 	retire := ` If it is retired, run "` + command + `".`
-	p := Problem{Severity: severity, Kind: OfBalancer, Text: what, Action: adviseStart(units[role], name) + retire, startsMachine: true}
+	p := Problem{Severity: severity, Kind: OfBalancer, Text: what, Action: "Start " + name + "." + retire}
+	p.advice = adviseStart(units[role], name) + retire
 	if role == pki.Node {
 		p.Kind = OfNode
 	}

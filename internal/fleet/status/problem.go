@@ -51,17 +51,19 @@ type Problem struct {
 	Kind    Kind   `json:"-"`
 	Subject string `json:"-"`
 
-	brief string // see [Problem.Headline]
+	brief  string // see [Problem.Headline]
+	advice string // see [Problem.Advice]
 	// These are for [Status.Incidents]. The rollback is the beginning of Action.
 	origins  []origin
 	isEffect bool
 	rollback string
-	// startsMachine is true if Action starts a node or a load balancer that is absent.
-	startsMachine bool
 }
 
 // Headline returns the text without the error messages of other programs.
 func (p Problem) Headline() string { return cmp.Or(p.brief, p.Text) }
+
+// Advice returns the action for people. It has a command also where the released text of Action has none.
+func (p Problem) Advice() string { return cmp.Or(p.advice, p.Action) }
 
 // Label returns the severity for people.
 func (p Problem) Label() string {

@@ -114,6 +114,7 @@ func (j serviceJudge) problems() (all []Problem) {
 
 // ofStopped returns a problem that ends when some load balancers are started.
 func (j serviceJudge) ofStopped(severity Health, what string, stopped ...*hoststate.Balancer) Problem {
+	p := Problem{Severity: severity, Service: j.Prefix, Text: what, Action: actionStart, Kind: OfBalancer}
 	var machines groups[string, string] // by their programs
 	for _, b := range stopped {
 		if b.Kind == "haproxy" || b.Kind == "nginx" {
@@ -125,7 +126,8 @@ func (j serviceJudge) ofStopped(severity Health, what string, stopped ...*hostst
 		const step = `Run "systemctl start %[1]s" on %[2]s. "journalctl -u %[1]s" there says why it has stopped.`
 		steps = append(steps, fmt.Sprintf(step, program, Some(names)))
 	}
-	return Problem{Severity: severity, Service: j.Prefix, Text: what, Action: cmp.Or(strings.Join(steps, " "), actionStart), Kind: OfBalancer}
+	p.advice = strings.Join(steps, " ")
+	return p
 }
 
 // balancerOrigins returns the load balancers of the service as origins.
@@ -213,14 +215,14 @@ func countedOutage(b *hoststate.Balancer) string {
 
 // ofFailure returns the problem that requests to the service fail, or would. While some hosts work, those without requests are no cause.
 func (j serviceJudge) ofFailure(severity Health, what string) Problem {
-	p := ofService(j.Service, severity, what, j.action()).dueTo(origin{lostHosts, j.Prefix})
-	switch {
-	case j.Healthy(j.now) > 0:
-		p = p.dueTo(origin{servingHosts, j.Prefix})
-	case j.Count(hasWorkingHost) == 0: // Otherwise the fault may lie between the hosts and one load balancer.
-		p.Action = cmp.Or(j.repairAdvice(), p.Action)
+	p := ofService(j.Service, severity, what, j.action()).withRollback(j.status.rollbackFrom(j.Names()))
+	if j.Healthy(j.now) > 0 {
+		return p.dueTo(origin{servingHosts, j.Prefix})
 	}
-	return p.withRollback(j.status.rollbackFrom(j.Names()))
+	if j.Count(hasWorkingHost) == 0 { // Otherwise the fault may lie between the hosts and one load balancer.
+		p.advice = j.repairAdvice()
+	}
+	return p.dueTo(origin{lostHosts, j.Prefix})
 }
 
 func hasWorkingHost(b *hoststate.Balancer) bool {

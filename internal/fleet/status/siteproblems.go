@@ -24,6 +24,7 @@ type siteFault struct {
 	severity Health
 	// what is a format for the names. The detail follows it.
 	what, detail, action string
+	advice               string // see [Problem.Advice]
 	// cause is equal among the names that one remedy helps, apart from the name itself.
 	cause string
 	// balancers are empty for a fault in the registry.
@@ -91,7 +92,7 @@ func (s *Site) registryFault(now time.Time) siteFault {
 		fault.action += ` If the name needs none, repeat its "registry route set" with --https off.`
 		if s.Wanted.IsManaged && s.Cause != "" {
 			const advice = `Fix that cause, then run "registry https renew %s --wait 1m". To serve only HTTP, set the route with --https off.`
-			fault.action = fmt.Sprintf(advice, text.ShellWord(storedName))
+			fault.advice = fmt.Sprintf(advice, text.ShellWord(storedName))
 		}
 	case c == nil:
 	case s.State == SiteExpired && c.Validity().HasEnded(now):
@@ -222,6 +223,7 @@ func (f *siteFindings) problems() (all []Problem) {
 		}
 		first := faults[0]
 		p := Problem{Severity: first.severity, Kind: OfSite, Text: fmt.Sprintf(first.what, Some(names)), Action: first.action}
+		p.advice = first.advice
 		if len(first.balancers) > 0 {
 			p.Text += " on " + Some(first.balancers)
 		}

@@ -198,8 +198,7 @@ func TestSilentMember(t *testing.T) {
 			}
 			result := s.wait(applied.Options{Gone: gone})
 			s.want(result(), "", "")
-			s.want(result(), "unknown",
-				`lb1: its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget lb1.0a1b2c3d"`)
+			s.want(result(), "unknown", `lb1 a.cfg: its lbsync is not reporting; if the load balancer was removed permanently, run "registry balancers --forget lb1.0a1b2c3d"`)
 		})
 	}
 }
@@ -218,7 +217,7 @@ func TestVanishedMember(t *testing.T) {
 			s.remove("/r/web/lb1.1")
 			if !isForgotten {
 				s.remove(member.Key("/r"))
-				s.want(result(), "unknown", "lb1: it vanished from the registry")
+				s.want(result(), "unknown", "lb1 a.cfg: it vanished from the registry")
 			} else if err := drains.Forget(s.t.Context(), s.Client, member.Key("/r")); err == nil {
 				s.want(result(), "met", "")
 			} else {

@@ -13,7 +13,6 @@ import (
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/healthcheck"
 	"rollcall/internal/model/pool"
-	"rollcall/internal/model/reports"
 )
 
 // A Summary is what the registry and all load balancers say about one host of a service. Summaries can be compared.
@@ -35,9 +34,9 @@ type Summary struct {
 	Zone   string
 	// Left is the time until its entry expires if no heartbeat comes; 0 is never.
 	Left time.Duration
-	// ServedBy says which load balancers send it requests. ServedByFull has their full names, for JSON.
-	ServedBy, ServedByFull string
-	Note                   string
+	// ServedBy says which load balancers send it requests.
+	ServedBy string
+	Note     string
 	// Rejection is why its entry cannot be used; empty if it can.
 	Rejection pool.Reason
 	// Check is why its own health check, or else that of a load balancer, has failed; empty for unknown.
@@ -154,16 +153,14 @@ func (h *Summary) addDrain(mark drain.Mark) {
 // addBalancers adds what the load balancers do with the host.
 func (h *Summary) addBalancers(all []Balancer) {
 	host := Host{Key: h.Name, Addrs: h.Addrs()}
-	var short, full users
+	var users users
 	var rejection pool.Reason
 	isServed, failsOpen := false, false
 	check := healthcheck.Classify(h.Check)
 	for i := range all {
 		b := &all[i]
 		v := b.Of(host)
-		name := reports.NameOf(&b.Report)
-		short.add(name.String(), b, v, h)
-		full.add(name.Full, b, v, h)
+		users.add(b, v, h)
 		rejection, h.Traffic = cmp.Or(rejection, b.Rejected[h.Name]), h.Traffic.Join(v.State())
 		if b.Has(h.Name) {
 			isServed, h.Note = true, cmp.Or(h.Note, b.IgnoredChecks)
@@ -190,8 +187,7 @@ func (h *Summary) addBalancers(all []Balancer) {
 	case failsOpen && (h.State == WordDown || h.State == WordDrain):
 		h.State, h.Note = WordHeld, "its entry has state "+h.State+", but too few other hosts are healthy"
 	}
-	h.ServedBy = short.String()
-	h.ServedByFull = full.String()
+	h.ServedBy = users.String()
 }
 
 // addFailure adds that the host is unhealthy at a load balancer, if it is.
@@ -218,8 +214,8 @@ type users struct {
 	plain         int // of with: those that simply serve it
 }
 
-func (u *users) add(name string, b *Balancer, v Verdict, h *Summary) {
-	switch state := v.State(); {
+func (u *users) add(b *Balancer, v Verdict, h *Summary) {
+	switch state, name := v.State(), b.Balancer(); {
 	case state == None, v.Reason == UnknownKeys, v.Reason == Dead, h.State == WordGone && !b.Lists(Host{Key: h.Name}):
 		u.without = append(u.without, name)
 	case state == Active && b.Has(h.Name):

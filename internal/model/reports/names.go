@@ -70,21 +70,37 @@ func (all Machines) Shorten(r *Report) { r.isAlone = all.isAlone(r.Name, r.Confi
 // ShortenMember is [Machines.Shorten] for a member.
 func (all Machines) ShortenMember(m *Member) { m.isAlone = all.isAlone(m.Name, m.Config) }
 
-// shortenRoll is [Machines.Shorten] for the reports on a topic, and for all members.
-func shortenRoll[R TopicReport](topicReports []R, members []Member) {
+// ShortenText is [Machines.Shorten] for the names in a sentence that a node has written.
+func (all Machines) ShortenText(sentence string) string {
+	words := strings.Split(sentence, " ")
+	for i := 1; i < len(words); i++ {
+		configs := all[words[i-1]]
+		file := strings.TrimRight(words[i], ":,")
+		if len(configs) == 1 && file == filepath.Base(configs[0]) {
+			words[i-1] += strings.TrimPrefix(words[i], file)
+			words = slices.Delete(words, i, i+1)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// ShortenNames is [Machines.Shorten] for all reports and members of the roll, and for further copies of its members.
+func (roll Roll[R]) ShortenNames(copies ...[]Member) {
 	all := Machines{}
-	for _, m := range members {
+	for _, m := range roll.Members {
 		all.Add(m.Name, m.Config, m.Ended)
 	}
-	for _, r := range topicReports {
+	for _, r := range roll.Reports {
 		h := r.Head()
-		all.Add(h.Name, h.Config, slices.ContainsFunc(members, func(m Member) bool { return m.Ended && h.IsFrom(m) }))
+		all.Add(h.Name, h.Config, slices.ContainsFunc(roll.Members, func(m Member) bool { return m.Ended && h.IsFrom(m) }))
 	}
-	for i := range members {
-		all.ShortenMember(&members[i])
+	for _, members := range append(copies, roll.Members, roll.Silent, roll.Others) {
+		for i := range members {
+			all.ShortenMember(&members[i])
+		}
 	}
-	for i := range topicReports {
-		if r, embeds := any(&topicReports[i]).(interface{ shorten(all Machines) }); embeds {
+	for i := range roll.Reports {
+		if r, embeds := any(&roll.Reports[i]).(interface{ shorten(all Machines) }); embeds {
 			r.shorten(all)
 		}
 	}

@@ -101,7 +101,6 @@ type Roll[R TopicReport] struct {
 
 // NewRoll takes over both slices.
 func NewRoll[R TopicReport](t *Topic, all []R, members []Member) Roll[R] {
-	shortenRoll(all, members)
 	roll := Roll[R]{Reports: all, Members: members}
 	for _, m := range members {
 		isOwn := func(r R) bool { return r.Head().IsFrom(m) }

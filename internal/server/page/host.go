@@ -15,6 +15,7 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/drain"
 	"rollcall/internal/model/hoststate"
+	"rollcall/internal/model/reports"
 	"rollcall/internal/ops/drains"
 	"rollcall/registry"
 	"rollcall/registry/client"
@@ -52,7 +53,7 @@ func (v hostView) elements() []element {
 type note struct{ Time, Text, From string }
 
 // notes returns what this node remembers of a host, the latest first, if the viewer may know it.
-func (p *Page) notes(r *http.Request, path string) []note {
+func (p *Page) notes(r *http.Request, path string, machines reports.Machines) []note {
 	key, err := registry.ParseKey(path)
 	if caller := httpapi.CallerOf(r); err != nil || p.isSecret(key) || caller != nil && caller.MayRead(key, false) != nil {
 		return nil
@@ -60,7 +61,7 @@ func (p *Page) notes(r *http.Request, path string) []note {
 	var all []note
 	now := time.Now()
 	for _, n := range slices.Backward(p.opts.Notes(key)) {
-		all = append(all, note{text.Clock(n.Time, now), n.Text, n.From})
+		all = append(all, note{text.Clock(n.Time, now), machines.ShortenText(n.Text), n.From})
 	}
 	return all
 }
@@ -90,7 +91,7 @@ func (p *Page) answerHost(w http.ResponseWriter, r *http.Request, code int, prob
 // viewHost returns what the sender of a request may see of the host that it names.
 func (p *Page) viewHost(r *http.Request) (view hostView, there bool) {
 	l, key := p.look(), r.FormValue("key")
-	view.Notes = p.notes(r, key)
+	view.Notes = p.notes(r, key, l.snap.Machines)
 	view.MayDrain = mayWrite(r, drain.Key(key))
 	s, h := l.host(key)
 	if s == nil {

@@ -68,8 +68,8 @@ func newProblem(of *status.Incident) problem {
 	for _, other := range of.Related[:len(of.Related)-p.MoreDetails] {
 		s := newStatement(other.Problem)
 		s.Label = other.Role
-		if other.Action != of.Action {
-			s.Advice = phrasesOf(other.Action)
+		if other.Advice() != of.Advice() {
+			s.Advice = phrasesOf(other.Advice())
 		}
 		p.Details = append(p.Details, s)
 		p.addAbsence(other.Problem)

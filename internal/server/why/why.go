@@ -27,27 +27,16 @@ func Notes(store *registry.Store, clients *Clients, elsewhere []string, key regi
 		notes = append(notes, notesOf(store.Events(registry.Key(drain.Key(drained))), clients, drainText)...)
 	}
 	for _, root := range append([]string{dirs.Reports}, elsewhere...) {
-		prefixes := append(snapshot.Above(string(key)), "/")
-		machines := machinesIn(store, root, prefixes)
-		for _, above := range prefixes {
+		for _, above := range append(snapshot.Above(string(key)), "/") {
 			dir := registry.Key(above)
 			host := hostOf(dir, key)
-			textOf := func(e *registry.Event) string { return reportText(e, dir, host, machines) }
+			textOf := func(e *registry.Event) string { return reportText(e, dir, host) }
 			notes = append(notes, notesOf(store.Events(reportDir(root, dir)), new(Clients), textOf)...) // It is the balancer that acts, not lbsync.
-			notes = append(notes, present(store, root, dir, key, machines)...)
+			notes = append(notes, present(store, root, dir, key)...)
 		}
 	}
 	slices.SortStableFunc(notes, func(a, b client.Note) int { return a.Time.Compare(b.Time) })
 	return notes
-}
-
-// machinesIn returns the load balancers that a directory of reports has now.
-//
-//nolint:contextcheck,nolintlint // A store never blocks.
-func machinesIn(store *registry.Store, root string, prefixes []string) reports.Machines {
-	source := snapshot.Source{Store: snapshot.NewStore(store, nil), Reports: root}
-	machines, _ := source.Machines(context.Background(), prefixes...) // A store never fails.
-	return machines
 }
 
 // machineOf returns the id of the machine that an entry is for, or was for when it was last there.
@@ -69,7 +58,7 @@ func reportDir(root string, dir registry.Key) registry.Key {
 // and which have lowered its weight.
 //
 //nolint:contextcheck,nolintlint // A store never blocks.
-func present(store *registry.Store, root string, dir, key registry.Key, machines reports.Machines) (notes []client.Note) {
+func present(store *registry.Store, root string, dir, key registry.Key) (notes []client.Note) {
 	found, err := store.Get(reportDir(root, dir), registry.GetOptions{})
 	if err != nil {
 		return nil // No balancer reports.
@@ -81,7 +70,6 @@ func present(store *registry.Store, root string, dir, key registry.Key, machines
 	var balancers []hoststate.Balancer
 	for _, n := range found.Entries {
 		b := balancerIn(n.Value, dir, host.Key)
-		machines.Shorten(&b.Report)
 		b.Traffic = counted.At(b.Name, b.Config, b.Member)[b.Service]
 		balancers = append(balancers, b)
 		add := func(text string) {
@@ -207,7 +195,7 @@ func drainText(e *registry.Event) string {
 }
 
 // reportText says what a balancer does with a host since an event of its report about a directory. It is empty if that is the same as before.
-func reportText(e *registry.Event, dir registry.Key, host string, machines reports.Machines) string {
+func reportText(e *registry.Event, dir registry.Key, host string) string {
 	var before hoststate.Balancer
 	if e.Prev != nil {
 		if reports.SameAbout(e.Prev.Value, e.Node.Value, host) {
@@ -216,8 +204,6 @@ func reportText(e *registry.Event, dir registry.Key, host string, machines repor
 		before = balancerIn(e.Prev.Value, dir, host)
 	}
 	now, h := balancerIn(e.Node.Value, dir, host), hoststate.Host{Key: host}
-	machines.Shorten(&before.Report)
-	machines.Shorten(&now.Report)
 	switch {
 	case snapshot.IsRemoval(e) && before.Lists(h):
 		return before.Balancer() + " stopped reporting"

@@ -29,7 +29,7 @@ func TestOutlierIsNamedWhileInService(t *testing.T) {
 			}
 		}
 		notes := fmt.Sprint(Notes(store, new(Clients), nil, "/web/fe1"))
-		if strings.Contains(notes, "weight lowered by lb1: answers come late or never") != want {
+		if strings.Contains(notes, "weight lowered by lb1 a.cfg: answers come late or never") != want {
 			t.Errorf("%s: %s", state, notes)
 		}
 	}

@@ -30,7 +30,7 @@ func (s *site) awaitProblem(t *testing.T, code int, kind, words string) {
 		switch {
 		case i < 0 || status.code != code:
 			return fmt.Sprintf("want code %d and %q, but status is %+v", code, words, status)
-		case !strings.Contains(html.UnescapeString(s.page(t, "/ui")), status.Problems[i].Text):
+		case !strings.Contains(html.UnescapeString(s.page(t, "/ui")), withoutFiles(status.Problems[i].Text)):
 			return "the page lacks: " + status.Problems[i].Text
 		case !counted.MatchString(s.page(t, "/metrics")):
 			return "the metrics lack the kind " + kind
@@ -115,7 +115,7 @@ func TestReturnWithoutServices(t *testing.T) {
 	copies, err := filepath.Glob(lb.Path("var/lib/rollcall/lbsync/*/last-good.yaml"))
 	must(t, err, os.Remove(strings.Join(copies, "")))
 	must(t, lb.Edit(testsite.LbsyncFile, "/services/*", "/servces/*"), lb.Start(t.Context()))
-	s.awaitProblem(t, 7, "silent_balancer", "lb1 does not report")
+	s.awaitProblem(t, 7, "silent_balancer", "lb1 pools.cfg does not report")
 	if code, out := s.ask(t.Context(), "drain", blues[0].Key, "--wait", "2s"); code != 7 {
 		t.Errorf("exit code %d: %s", code, out)
 	}

@@ -201,7 +201,7 @@ func problemLine(isOutage bool, text string) string {
 
 func (s siteStatus) asOnPage() (problems []string) {
 	for _, p := range s.Problems {
-		problems = append(problems, problemLine(p.Severity == "outage", p.Text))
+		problems = append(problems, problemLine(p.Severity == "outage", withoutFiles(p.Text)))
 	}
 	slices.Sort(problems)
 	return problems

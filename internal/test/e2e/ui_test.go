@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"net/http"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,11 @@ import (
 	"rollcall/internal/test/testsite"
 	"rollcall/lbsync/lbtest"
 )
+
+var balancerFile = regexp.MustCompile(`\b((?:lb|haproxy|nginx)\d*) [\w-]+\.(cfg|conf)\b`)
+
+// withoutFiles returns a text of the status as the page has it, if each load balancer has one file.
+func withoutFiles(text string) string { return balancerFile.ReplaceAllString(text, "$1") }
 
 // startUI starts "registry ui" with the test's context, and returns its URL.
 func startUI(t *testing.T, cmd *exec.Cmd) string {
