@@ -74,16 +74,18 @@ func (d *Driver) forReload(file []byte) []byte {
 	for _, b := range parsed.backends {
 		running := d.lastSeen.worker.backends[b.name]
 		canWait := b.continues(running) || len(running) > 0 && !running.anyTakesTraffic(nil) || d.cache.reloadWait.backends[b.name]
+		replacesAll := running.anyTakesTraffic(nil) && !b.continues(running) && d.allowsStandIns(b.name)
 		for i, s := range d.cache.complete(b) {
 			got := running[s.name]
 			at := parsed.rows[first+i]
 			isKept := d.health.keeps(ref{b.name, s.name})
-			if needsStandIns[b.name] && s.takesTraffic() && !s.backup && (got.takesTraffic() || isKept) {
-				rows[at] = slices.Concat(rows[at], []byte(d.standInLine(b, s)))
-			}
 			if s.check && s.takesTraffic() && !isKept && (got == nil && canWait || got != nil && got.health == "down") {
 				line, _, _ := bytes.Cut(rows[at], []byte("#"))
 				rows[at] = fmt.Appendf(nil, "%s disabled\n", bytes.TrimRight(line, space))
+			}
+			getsStandIn := replacesAll || needsStandIns[b.name] && (got.takesTraffic() || isKept)
+			if getsStandIn && s.takesTraffic() && !s.backup {
+				rows[at] = slices.Concat(rows[at], []byte(d.standInLine(b, s)))
 			}
 		}
 		first += len(b.servers)

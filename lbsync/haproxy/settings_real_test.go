@@ -204,6 +204,55 @@ func TestStandInsAreOnlyForServingHosts(t *testing.T) {
 	}
 }
 
+// The last host leaves together with a change of settings, and its successor has not passed a check when the reload begins.
+func TestReloadWhileTheLastHostIsReplaced(t *testing.T) {
+	t.Parallel()
+	const ownCheck = "option httpchk GET /healthz"
+	ours := config.Balancing{HTTPCheck: &config.HTTPCheck{Path: "/healthz"}}
+	for name, tt := range map[string]struct {
+		config.Balancing
+		isSlow, isSick, failsClosed bool
+	}{
+		"slow":                 {Balancing: ours, isSlow: true},
+		"sick":                 {Balancing: ours, isSick: true},
+		"slow and sick":        {Balancing: ours, isSlow: true, isSick: true},
+		"slow, with own check": {Balancing: withExtraLines(ownCheck), isSlow: true},
+		"sick, failing closed": {Balancing: withExtraLines(ownCheck + "\nhttp-check disable-on-404"), isSick: true, failsClosed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := newCheckedHost(t, "127.0.0.2", "old")
+			young := newCheckedHost(t, "127.0.0.3", "young")
+			r := newPoolsRig(t, "timeout check 30s", tt.Balancing, old.addr)
+			r.mustBring(t, old.addr)
+			r.keepServing(t)
+			young.sick.Store(tt.isSick)
+			if tt.isSlow {
+				r.slowDown(young)
+			}
+			load := lbtest.StartLoad(t, r.port, 200)
+			tt.ResponseTimeout = config.Duration(time.Minute)
+			r.setBalancing(t, tt.Balancing)
+			r.bring(t, young.addr)
+			writeFile(t, r.config, string(r.driver.forReload([]byte(readFile(t, r.config)))))
+			if err := r.reload(t); err != nil {
+				t.Fatal(err)
+			}
+			seen := lbtest.Answers(t.Context(), r.port, 10)
+			r.mustBring(t, young.addr)
+			if tt.failsClosed {
+				if young.visits.Load() > 0 {
+					t.Errorf("the host that fails its check has served: %v", seen)
+				}
+				return
+			}
+			visits := young.visits.Load()
+			lbtest.Eventually(t, waitLimit, "the new host serves", func() bool { return young.visits.Load() > visits+100 })
+			wantNoFailures(t, load)
+		})
+	}
+}
+
 // With zero-warning, a warning about a stand-in would block the reload.
 func TestStandInWithInheritedCookie(t *testing.T) {
 	t.Parallel()

@@ -9,8 +9,9 @@ import (
 )
 
 // A new worker checks its servers immediately, and one failure takes a server out, before lbsync can fail open. So where all may fail,
-// the file of a reload gives each serving host a stand-in: a backup server without a check. The Sync after the reload removes them, as soon
-// as the health keeper has seen the new worker.
+// the file of a reload gives each serving host a stand-in: a backup server without a check. Hosts that replace all serving ones get one too,
+// because their predecessors end with the old worker. The Sync after the reload removes the stand-ins, as soon as the health keeper has seen
+// the new worker.
 
 const standInSuffix = ".standin"
 
@@ -27,13 +28,17 @@ func isTemporary(name string) bool {
 
 func isOursOrTemporary(name string) bool { return isOurs(name) || isTemporary(name) }
 
+// allowsStandIns reports whether a backend may send requests to unchecked hosts, and commands can end that.
+func (d *Driver) allowsStandIns(name string) bool {
+	backend := d.backends()[name]
+	return d.options.Services[name].Policy().FailsOpen(backend) && !backend.Fallback && d.cache.takesServers(name)
+}
+
 // needingStandIns returns the backends with an HTTP check that fail open now, or may do so with the settings of a file.
 func (d *Driver) needingStandIns(file *parsedFile) map[string]bool {
 	var checked []string
 	for _, b := range file.backends {
-		service := d.options.Services[b.name]
-		backend := d.backends()[b.name]
-		if service.HTTPCheck != nil && service.Policy().FailsOpen(backend) && !backend.Fallback && d.cache.takesServers(b.name) {
+		if d.options.Services[b.name].HTTPCheck != nil && d.allowsStandIns(b.name) {
 			checked = append(checked, b.name)
 		}
 	}
