@@ -136,6 +136,11 @@ func (s *suspect) noteStall(now time.Time) {
 	s.mayBeBusy = now.Sub(s.stalledSince) < healthcheck.HangTime
 }
 
+// isUnreachableNow reports whether a failure to connect still counts at the balancer. Any other may be from before the server joined.
+func (s *suspect) isUnreachableNow() bool {
+	return s.Unreachable && s.Result == ResultFailed && (!s.Up || s.Left < s.Fall)
+}
+
 // hasHadFirstCheck reports whether a starting server has failed one. While that of another is awaited, it only keeps requests that it has.
 func (s *suspect) hasHadFirstCheck(awaited bool) bool {
 	return s.Result != ResultNone && (s.Up || !awaited)
@@ -230,7 +235,7 @@ func (c *Checks) observe(servers []Checked) (present, feared tally) {
 		}
 		s.Checked, c.suspects[one.Addr] = one, s
 		s.failed = s.failed || !s.Up || s.Result == ResultFailed && s.Left <= s.forgiven && s.Left < s.Fall
-		s.seenDead = c.Standing.Registrations[s.Addr] != 0 && (s.seenDead || s.Unreachable || s.answer == AnswerDead)
+		s.seenDead = c.Standing.Registrations[s.Addr] != 0 && (s.seenDead || s.isUnreachableNow() || s.answer == AnswerDead)
 		if !s.failed {
 			present.addPassing(s.Backup)
 		}

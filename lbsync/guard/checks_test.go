@@ -112,6 +112,19 @@ func TestFirstChecksComeBeforeFailingOpen(t *testing.T) {
 	}
 }
 
+// A server that has joined again shows the result of its last check from before that, until its next one ends.
+func TestOutdatedResultIsNoSignOfDeath(t *testing.T) {
+	rejoined := Checked{Addr: hostAddr(0), Result: ResultFailed, Unreachable: true, Up: true, Left: 2, Fall: 2}
+	b := &balancer{Checks: Checks{Policy: testPolicy(nil)}, servers: []Checked{rejoined}}
+	b.Standing.Registrations = map[netip.AddrPort]Registration{hostAddr(0): Unconfirmed}
+	b.decide()
+	for n := range 3 {
+		if before, after := b.check("-"); before+after != "##" {
+			t.Errorf("after check %d: %s and then %s", n, before, after)
+		}
+	}
+}
+
 // With "fall 3", lbsync may miss any one check without a moment in which no server is up. The third failed check still is the one that counts.
 func TestLateDecisionLeavesNoGap(t *testing.T) {
 	for missed := range 5 {
