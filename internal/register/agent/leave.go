@@ -20,6 +20,9 @@ import (
 // balancer may send them to it again and again, because of a cookie.
 const lingerShare = 4
 
+// lastLook is the time for one more answer of the balancers. It only decides whether the agent warns.
+const lastLook = 250 * time.Millisecond
+
 // leave removes the entry when no balancer needs the service. It returns when the program may stop. stop ends the heartbeats.
 func (s *Service) leave(patience context.Context, r *client.Registration, stop func()) {
 	waiter, err := wait.ForHost(s.source(), wait.Options{Key: s.entry.key, Goal: hoststate.Gone, ValueIsUnique: true})
@@ -33,7 +36,11 @@ func (s *Service) leave(patience context.Context, r *client.Registration, stop f
 		limit = s.DrainTimeout / lingerShare
 	}
 	s.remove(patience, r, stop)
-	switch last := s.linger(patience, waiter, limit); {
+	last := s.linger(patience, waiter, limit)
+	if late, isLate := errors.AsType[*wait.Error](last); isLate && !late.Unknown && isBalanced && err == nil {
+		last = s.finishRequests(patience, waiter, last)
+	}
+	switch {
 	case last == nil:
 		s.logger().InfoContext(patience, "service drained; no load balancer uses it")
 	case (isBalanced || err != nil) && patience.Err() == nil:
@@ -95,6 +102,22 @@ func (s *Service) linger(patience context.Context, waiter *wait.Host, limit time
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	return s.eventually(ctx, retryPause, "check whether load balancers use the service", func() error { return waiter.Wait(patience, time.Until(deadline)) })
+}
+
+// finishRequests gives the rest of DrainTimeout to requests from balancers that have got another host only after the drain. It fails if
+// one still uses the service. late is the error of [Service.linger].
+func (s *Service) finishRequests(patience context.Context, waiter *wait.Host, late error) error {
+	left := time.Until(s.drainEnds) + s.DrainTimeout/lingerShare
+	if left <= 0 {
+		return late
+	}
+	if err := waiter.WaitOrLast(patience, left); err != nil {
+		return err
+	}
+	if err := waiter.Wait(patience, lastLook); err != nil { // It is still the last host.
+		return late
+	}
+	return nil
 }
 
 var errNoBalancers = errors.New("no load balancer has reported yet")

@@ -47,6 +47,31 @@ func TestTheEndOfAHostThatIsNeeded(t *testing.T) {
 	}
 }
 
+// The requests that a needed host has got before another one came have all of drain_timeout.
+func TestTheEndOfANeededHostWithSlowRequests(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ request, want time.Duration }{{12 * time.Second, 14 * time.Second}, {time.Minute, 30 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeSite(t)
+			f.report(t, "up 0", 0)
+			log, stop, ended := f.run(t, newSettings())
+			time.Sleep(time.Second)
+			stop()
+			time.Sleep(time.Second)
+			f.report(t, "open 1", 0)
+			time.Sleep(time.Second)
+			f.report(t, "leaving 1", 0)
+			time.Sleep(tt.request)
+			f.report(t, "", 0)
+			took := ended().Round(time.Second)
+			warns := log.Has("load balancers may still use the service")
+			if took != tt.want || warns != (tt.request > tt.want) {
+				t.Errorf("with a request of %v, the end took %v, want %v:\n%s", tt.request, took, tt.want, log)
+			}
+		})
+	}
+}
+
 // Balancers may hold a host since an earlier run of its agent. They let go of it before it ends, also if its check was not good yet.
 func TestTheEndOfAHeldHost(t *testing.T) {
 	t.Parallel()
