@@ -204,9 +204,17 @@ func setOf[T comparable](list []T) map[T]bool {
 	return set
 }
 
-// dropUnhealthyHeld removes the held hosts whose last word was down, once checks are obeyed again.
+// dropUnhealthyHeld removes the held hosts whose last word was down, once checks are obeyed again. A stand-in does not count for that:
+// it may end at any moment.
 func (g *Guard) dropUnhealthyHeld() {
-	if g.frozen() || g.unlisted() == 0 || !g.replaceable && g.policy.overrules(g.backend, g.count().tally) {
+	if g.frozen() || g.unlisted() == 0 {
+		return
+	}
+	var others tally
+	if !g.hasStandIn() {
+		others = g.count().tally
+	}
+	if !g.replaceable && g.policy.overrules(g.backend, others) {
 		return
 	}
 	for _, h := range g.sorted() {

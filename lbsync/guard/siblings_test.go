@@ -257,6 +257,22 @@ func TestStandInOutlastsItsEntry(t *testing.T) {
 	}
 }
 
+// A stand-in may end at any moment, so it is no reason to give up the held hosts that have said down.
+func TestStandInDisplacesNoHeldHost(t *testing.T) {
+	r := newRun(t, nil)
+	r.list(1, 2, 3)
+	r.say(pool.Down, 1, 2, 3)
+	r.lose(CauseUnknown, 2, 3)
+	r.say(pool.Drain, 1)
+	r.prove()
+	r.serve("it drains", 1, 2, 3)
+	r.lose(CauseDeleted, 1)
+	r.serve("its entry has gone", 1, 2, 3)
+	r.list(4)
+	r.prove()
+	r.serve("a host passes", 4)
+}
+
 func TestStandInYieldsToFailingOpen(t *testing.T) {
 	for backend, want := range map[Backend]string{{}: "2", {Strict: true}: "12"} {
 		r := newRun(t, nil)
