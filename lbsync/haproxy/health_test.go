@@ -269,6 +269,24 @@ func TestNewHostsAreNotTakenForFailedOnes(t *testing.T) {
 	r.awaitHealth(t, hosts...)
 }
 
+// A last host that serves although it fails HAProxy's check does so until the first check of its successor has ended.
+func TestLastHostFailsOpenUntilItsSuccessorIsChecked(t *testing.T) {
+	t.Parallel()
+	old := newCheckedHost(t, "127.0.0.2", "old")
+	young := newCheckedHost(t, "127.0.0.3", "young")
+	r, _ := newHealthRig(t, old.addr)
+	lbtest.Eventually(t, waitLimit, "HAProxy has checked the host", func() bool { return old.passed.Load() > 1 })
+	load := lbtest.StartLoad(t, r.port, 200)
+	old.turns.Store(&r.turns)
+	old.sick.Store(true)
+	r.awaitIgnored(t, true)
+	r.slowDown(young)
+	young.delay.Store(int64(successorTimeout * 2 / 3))
+	r.mustBring(t, young.addr)
+	lbtest.Eventually(t, waitLimit, "the new host serves", func() bool { return young.visits.Load() > 100 })
+	wantNoFailures(t, load)
+}
+
 // A new host that fails HAProxy's check takes over before the last old one leaves, or drains.
 func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
 	t.Parallel()

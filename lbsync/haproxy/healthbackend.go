@@ -106,6 +106,7 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 	}
 	w.overdue = false
 	o := w.checks.Decide(now, all)
+	keptBefore := w.kept
 	w.kept = make(map[string]bool, len(o.Kept))
 	for _, addr := range o.Kept {
 		w.kept[names[addr].server] = true
@@ -117,6 +118,20 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 		commands = append(commands, setHealth(names[addr], "down"))
 	}
 	w.open, w.failing, w.probes = o.Open, w.checks.Failing(), append(w.probes, o.Probes...)
+	return append(commands, w.keepLeaving(servers, keptBefore)...)
+}
+
+// keepLeaving continues the overrides of the last servers while they wait for a successor, and returns the commands for that.
+func (w *watchedBackend) keepLeaving(servers []checkedServer, keptBefore map[string]bool) (commands []string) {
+	if !w.expectsSuccessor() {
+		return nil
+	}
+	for _, s := range servers {
+		if s.enabled && w.leaving[s.server] && keptBefore[s.server] {
+			w.kept[s.server] = true
+			commands = append(commands, setHealth(s.ref, "up"))
+		}
+	}
 	return commands
 }
 
