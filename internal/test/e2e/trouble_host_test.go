@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -30,6 +31,8 @@ type troubleHost struct {
 
 	mu    sync.Mutex // held while the agent's file changes
 	wrong bool       // The agent has a wrong check; guarded by mu.
+
+	recovered atomic.Int64 // when its check was last set right or made good, in Unix nanoseconds
 }
 
 // joinTroubleHost returns a host that has not booted yet.
@@ -64,6 +67,15 @@ func (h *troubleHost) setSick(t *testing.T, sick bool) {
 		return
 	}
 	_ = os.Remove(h.Path("check.fails")) // Another trouble may have ended just now.
+	h.recovered.Store(time.Now().UnixNano())
+}
+
+// hasFailedWithin reports whether the agent's check fails, or has done so a short time ago.
+func (h *troubleHost) hasFailedWithin(d time.Duration) bool {
+	_, err := os.Stat(h.Path("check.fails"))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return err == nil || h.wrong || time.Since(time.Unix(0, h.recovered.Load())) < d
 }
 
 // setWrong gives the agent a check that can never be good, or the right one.
@@ -71,6 +83,7 @@ func (h *troubleHost) setWrong(t *testing.T, wrong bool) {
 	t.Helper()
 	h.mu.Lock()
 	h.wrong = wrong
+	h.recovered.Store(time.Now().UnixNano())
 	h.configure(t)
 	h.mu.Unlock()
 	h.Agent.Reload()

@@ -32,10 +32,12 @@ func (s *troubleSite) begin(format string, args ...any) (end func()) {
 }
 
 // noteKill notes that a host was killed between a time and now.
-func (s *troubleSite) noteKill(began time.Time) {
+func (s *troubleSite) noteKill(began time.Time) { s.allowFailures(began, time.Now()) }
+
+func (s *troubleSite) allowFailures(from, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kills = append(s.kills, [2]time.Time{began, time.Now()})
+	s.kills = append(s.kills, [2]time.Time{from, until})
 }
 
 // endUnread is how long HAProxy may not have read yet that the host of a kept connection has ended. It answers a request on such a connection

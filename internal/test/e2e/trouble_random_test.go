@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,6 +16,8 @@ const (
 	randomHosts = 10
 	// randomAtOnce is how many troubles there are at each moment.
 	randomAtOnce = 4
+	// takeoverTime is how long a host that was out may take to get requests again.
+	takeoverTime = time.Second
 )
 
 // troubleAtRandom has many things go wrong at once, as a seed says.
@@ -25,7 +28,7 @@ func troubleAtRandom(t *testing.T) {
 	o := troubleOptions{
 		hosts: randomHosts, byProgram: func(host int) bool { return host%2 == 1 },
 		balance: []string{"roundrobin", "leastconn", "source"}[choice.IntN(3)], cookie: choice.IntN(2) == 0,
-		share:  true, // The only hosts that pass their checks may be killed, and no request is to fail even then.
+		share:  true, // The only hosts that pass their checks may be killed. No request is to fail if the share was used up.
 		byHand: *troubleHand, noStateDir: choice.IntN(2) == 0,
 	}
 	if !o.byHand {
@@ -272,6 +275,10 @@ func (m *troubleMaker) killHosts(t *testing.T) {
 	for _, h := range hosts {
 		m.kill(t, h)
 	}
+	if m.leavesOnlyExcluded(len(hosts)) {
+		began := time.Now()
+		m.allowFailures(began, began.Add(takeoverTime))
+	}
 	m.pause(0, 3*troubleTTL)
 	for _, h := range hosts {
 		if m.rand.IntN(3) == 0 {
@@ -280,6 +287,16 @@ func (m *troubleMaker) killHosts(t *testing.T) {
 		h.boot(t)
 	}
 	m.awaitVisits(t, hosts...)
+}
+
+// leavesOnlyExcluded reports whether some killed hosts were all that could get requests: the others fail their checks, and are so few that
+// max_unavailable lets them be out.
+func (m *troubleMaker) leavesOnlyExcluded(killed int) bool {
+	others, release := m.take(randomHosts, 0)
+	defer release()
+	passes := func(h *troubleHost) bool { return !h.hasFailedWithin(takeoverTime) }
+	allowed := max(1, (killed+len(others))*troubleShare/100)
+	return len(others) > 0 && len(others) <= allowed && !slices.ContainsFunc(others, passes)
 }
 
 func (m *troubleMaker) deployHosts(t *testing.T) {

@@ -19,6 +19,8 @@ import (
 const (
 	troubleTTL  = 2 * time.Second
 	troubleHold = 2 * time.Second // max_hold
+	// troubleShare is max_unavailable, in percent.
+	troubleShare = 40
 	// troubleQueue is a wait for a worker that outlasts check_timeout. Within troubleOverload, all checks and probes time out.
 	troubleQueue    = 6 * time.Second
 	troubleOverload = 15 * time.Second
@@ -121,7 +123,7 @@ func (s *troubleSite) startBalancer(t *testing.T, o troubleOptions) {
 		keys += ", cookie: SRV"
 	}
 	if o.share {
-		keys += ", max_unavailable: 40%"
+		keys += fmt.Sprintf(", max_unavailable: %d%%", troubleShare)
 	}
 	must(t, b.Configure(fmt.Sprintf("services: {%s: {%s}}", s.Services[0], keys)))
 	if o.lane != nil {
