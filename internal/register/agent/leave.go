@@ -144,9 +144,10 @@ func (s *Service) isUsed(patience context.Context) (used bool) {
 		if firstAnswer = cmp.Or(firstAnswer, time.Now()); len(found) == 0 && time.Since(firstAnswer) < wait.LingerTime {
 			return errNoBalancers
 		}
+		hasEntry := known.HasTTL && !s.isOfOtherMachine(known.Value) // A balancer may fail open to it at any moment.
 		used = slices.ContainsFunc(found, func(b hoststate.Balancer) bool {
 			host := hoststate.Host{Key: strings.TrimPrefix(s.entry.key, b.Prefix+"/")}
-			return !b.Reports() || b.Lists(host) && !b.Of(host).SafeToStop()
+			return hasEntry || !b.Reports() || b.Lists(host) && !b.Of(host).SafeToStop()
 		})
 		return nil
 	})

@@ -91,6 +91,26 @@ func TestTheEndOfAHeldHost(t *testing.T) {
 	})
 }
 
+// Balancers may fail open to a host as long as it has an entry, also one from an earlier run.
+func TestTheEndOfAHostWithAnEarlierEntry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSite(t)
+		_, err := f.Set(t.Context(), "/frontends/fe1", `{"addr":"10.0.1.1:8080","state":"down"}`, client.SetOptions{TTL: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.report(t, "down 0", 0)
+		settings := newSettings()
+		settings.Check.Target = "tcp://127.0.0.1:1"
+		_, stop, ended := f.run(t, settings)
+		time.Sleep(time.Second)
+		stop()
+		ended()
+		f.wantEntry(t, "at the end", "")
+	})
+}
+
 // An agent that never reached the registry ends with its host just when the registry is back. Balancers hold the host since an earlier run, and
 // report it a moment later.
 func TestTheEndAfterTheRegistryIsBack(t *testing.T) {
