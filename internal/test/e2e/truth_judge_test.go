@@ -196,6 +196,7 @@ func problemLine(isOutage bool, text string) string {
 	if isOutage {
 		text = "outage: " + text
 	}
+	text = strings.ReplaceAll(text, "/services/", "") // JSON has full names, and the page mostly short ones.
 	return movingFigure.ReplaceAllString(text, "#")
 }
 
