@@ -9,9 +9,9 @@ import (
 )
 
 // A new worker checks its servers immediately, and one failure takes a server out, before lbsync can fail open. So where all may fail,
-// the file of a reload gives each serving host a stand-in: a backup server without a check. Hosts that replace all serving ones get one too,
-// because their predecessors end with the old worker. The Sync after the reload removes the stand-ins, as soon as the health keeper has seen
-// the new worker.
+// the file of a reload gives each serving host a stand-in: a backup server without a check. Hosts that replace all serving ones get one
+// too, because their predecessors end with the old worker. The Sync after the reload removes the stand-ins, as soon as the health keeper
+// has seen the new worker.
 
 const standInSuffix = ".standin"
 
