@@ -65,6 +65,8 @@ type truthBalancer struct {
 	ip       string
 	settings string // lbsync.yaml without a typo
 	hasTypo  bool
+	// hasWrongPrefix is true if a typo keeps it from following a service.
+	hasWrongPrefix bool
 }
 
 type truthHost struct {

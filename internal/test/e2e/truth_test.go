@@ -175,6 +175,7 @@ func (s *truthSite) mistype(settings string) *truthBalancer {
 	s.note("lbsync.yaml of %s gets %q", b.Name, settings)
 	must(s.t, b.Configure(settings))
 	b.hasTypo = true
+	b.hasWrongPrefix = b.hasWrongPrefix || settings == s.wrongPrefix()
 	return b
 }
 
@@ -224,6 +225,9 @@ func (s *truthSite) deploy() {
 	h.drainedAt = nil
 	confirmed := s.confirms("undrain", h.Key)
 	for _, v := range s.visit() {
+		if v.balancer.hasWrongPrefix && v.served == 0 { // The wait speaks for those that follow the service, and status has this outage.
+			continue
+		}
 		if slices.Contains(confirmed, v.balancer) && s.serviceOf(v) == h.Service && v.counted[h] == 0 {
 			s.t.Errorf("UNTRUE: undrain --wait has succeeded, but %s gets no request: %v", h.Name, v)
 		}
@@ -243,6 +247,7 @@ func (s *truthSite) repair() {
 			must(s.t, b.Write(testsite.LbsyncFile, b.settings))
 			b.Lbsync.Reload()
 			b.hasTypo = false
+			b.hasWrongPrefix = false
 		}
 		s.boot(b.machine)
 	}
