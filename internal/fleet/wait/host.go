@@ -75,6 +75,8 @@ type Host struct {
 	// began is the time of the first check. away is true while the registry does not answer, and back is when it did again.
 	began, back time.Time
 	away        bool
+	// removed is when a check first found no entry; zero while there is one.
+	removed time.Time
 	// recheckAt is when the result of the latest check changes without an event, or zero if it does not.
 	recheckAt time.Time
 	// reasons say why the condition was not met at the latest check; unknown is that of an [Error].

@@ -88,6 +88,11 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 	if w.began.IsZero() {
 		w.began = time.Now()
 	}
+	if s.Exists {
+		w.removed = time.Time{}
+	} else if w.removed.IsZero() {
+		w.removed = time.Now()
+	}
 	w.recheckAt = time.Time{}
 	present, gone := map[Identity]bool{}, w.condition.goal.IsDeparture()
 	for i := range s.Balancers {
@@ -99,6 +104,10 @@ func (w *Host) judge(ctx context.Context, s observation) (answers []Answer) {
 			a.Outcome = Pending
 			a.Text = "its report may predate the host's registration"
 			w.recheckAt = w.began.Add(reportLag)
+		case gone && w.valueIsUnique && s.question == "" && time.Since(w.removed) < reportLag && b.SetsAside(w.condition.name(b)):
+			a.Outcome = Pending
+			a.Text = "its report predates the entry's removal"
+			w.recheckAt = w.removed.Add(reportLag)
 		case time.Since(w.back) < reportLag: // The registry may have started again with earlier reports, or without some members.
 			a.Outcome = Pending
 			a.Text = "its report may predate the registry outage"

@@ -133,6 +133,13 @@ func (b *Balancer) AppendAddresses(addrs []netip.AddrPort, key string) []netip.A
 // Lists reports whether the report has a line with the key or an address of a host.
 func (b *Balancer) Lists(h Host) bool { return len(b.linesOf(h)) > 0 }
 
+// SetsAside reports whether the balancer knows an entry of a key that drains or is down. It may fail open to that at any moment.
+func (b *Balancer) SetsAside(key string) bool {
+	return slices.ContainsFunc(b.byKey[key], func(line reports.Host) bool {
+		return line.State == string(pool.Drain) || line.State == string(pool.Down)
+	})
+}
+
 // Has reports whether the balancer has some value of a key in service, whatever its health.
 func (b *Balancer) Has(key string) bool {
 	return slices.ContainsFunc(b.byKey[key], reports.Host.Serves)

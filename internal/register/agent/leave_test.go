@@ -47,6 +47,28 @@ func TestTheEndOfAHostThatIsNeeded(t *testing.T) {
 	}
 }
 
+// A balancer that has let go of a host may fail open to it until it has seen the entry go.
+func TestTheEndOfAHostThatIsNeededAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSite(t)
+		f.report(t, "up 0", 0)
+		_, stop, ended := f.run(t, newSettings())
+		time.Sleep(time.Second)
+		stop()
+		time.Sleep(time.Second)
+		f.report(t, "drain 0", 0)
+		time.Sleep(100 * time.Millisecond)
+		f.wantEntry(t, "the balancer has let go", "")
+		f.report(t, "open 1", 0)
+		time.Sleep(3 * time.Second)
+		f.report(t, "", 0)
+		if took := ended().Round(time.Second); took != 4*time.Second {
+			t.Errorf("the end took %v", took)
+		}
+	})
+}
+
 // The requests that a needed host has got before another one came have all of drain_timeout.
 func TestTheEndOfANeededHostWithSlowRequests(t *testing.T) {
 	t.Parallel()
@@ -265,6 +287,8 @@ func TestTheEndBeforeTheEntryIsKnown(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			f.wantEntry(t, name, tt.entry)
 			f.report(t, "drain 0", 0)
+			synctest.Wait()
+			f.report(t, "", 0) // The entry has gone.
 			if took := (<-ended).Round(time.Second); took != tt.took {
 				t.Errorf("%s: the end took %v, want %v", name, took, tt.took)
 			}
