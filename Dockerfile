@@ -4,7 +4,7 @@
 #   docker build --target balancer -t rollcall-balancer .   HAProxy and the binary, for the chart's load balancer
 #
 # The base images are arguments, for mirrors and for pinned digests.
-ARG GO_IMAGE=golang:1.26-trixie
+ARG GO_IMAGE=golang:1.27-trixie
 ARG HAPROXY_IMAGE=haproxy:3.2-trixie
 
 # Go runs on the build platform and compiles for the target platform. Docker's classic builder sets no BUILDPLATFORM.

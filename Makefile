@@ -80,14 +80,10 @@ COMPAREFLAGS      ?=
 HEARTBEATFLAGS    ?=
 STORMFLAGS        ?=
 
-GOLANGCI_VERSION := v2.15.0
+GOLANGCI_VERSION := v2.16.0
 GOLANGCI := .cache/golangci-lint-$(GOLANGCI_VERSION)/golangci-lint
-DEADCODE := $(GO) run golang.org/x/tools/cmd/deadcode@v0.52.0
-VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0
-
-# Tests run with this toolchain where it can be had: Go 1.26's race detector sometimes crashes when two threads run timers of one
-# synctest bubble (golang/go#78156).
-TEST_TOOLCHAIN := go1.27.4
+DEADCODE := $(GO) run golang.org/x/tools/cmd/deadcode@v0.54.0
+VULNCHECK := $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 # Tests, linters and all that they build share these flags, and so Go's cache. Nobody debugs these programs, so they have no DWARF and no
 # symbol table. In most packages, inlining costs the compiler more time than it saves the tests; in large ones that hardly run, so does
@@ -95,7 +91,7 @@ TEST_TOOLCHAIN := go1.27.4
 NO_INLINING := $(foreach packages,rollcall/... github.com/...,"-gcflags=$(packages)=-dwarf=false -l")
 UNOPTIMISED := $(foreach owner,aws chromedp getsentry gogo miekg,"-gcflags=github.com/$(owner)/...=-dwarf=false -l -N")
 TEST_GOFLAGS = $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false $(NO_INLINING) $(UNOPTIMISED) -ldflags=-s -tags=pebblegozstd
-TEST_ENV = $(if $(shell GOTOOLCHAIN=$(TEST_TOOLCHAIN) $(GO) version 2>/dev/null),GOTOOLCHAIN=$(TEST_TOOLCHAIN)) CGO_ENABLED=0 GOFLAGS='$(TEST_GOFLAGS)'
+TEST_ENV = CGO_ENABLED=0 GOFLAGS='$(TEST_GOFLAGS)'
 TEST_GO = $(TEST_ENV) $(GO)
 RACE_GO = $(TEST_ENV) CGO_ENABLED=1 $(GO)
 

@@ -40,7 +40,7 @@ func TestImportFromGit(t *testing.T) {
 	}
 	for path, text := range map[string]string{
 		filepath.Join(repository, "go.mod"): read(t, "../go.mod"),
-		filepath.Join(program, "go.mod"):    "module program\n\ngo 1.26\n",
+		filepath.Join(program, "go.mod"):    "module program\n\ngo 1.27\n",
 		filepath.Join(program, "main.go"):   importer,
 	} {
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -12,7 +12,7 @@ func snapshotOf(t *testing.T, a, b string) string {
 	t.Helper()
 	tree := t.TempDir()
 	if err := os.CopyFS(tree, fstest.MapFS{
-		"go.mod":          {Data: []byte("module rollcall\ngo 1.26\n")},
+		"go.mod":          {Data: []byte("module rollcall\ngo 1.27\n")},
 		"a/a.go":          {Data: []byte(`package a; import "rollcall/internal/b"; var _ b.Used; ` + a)},
 		"internal/b/b.go": {Data: []byte("package b; type Used int; " + b)},
 	}); err != nil {

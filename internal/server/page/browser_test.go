@@ -252,7 +252,7 @@ func TestProblemInBrowser(t *testing.T) {
 	}
 }
 
-// axe is dist/axe.min.js of the npm package axe-core 4.14.1.
+// axe is dist/axe.min.js of the npm package axe-core 4.14.2.
 //
 //go:embed testdata/axe.min.js.gz
 var axe []byte
