@@ -358,15 +358,14 @@ func isOurs(name string) bool {
 
 // parseAddr reads an address as HAProxy does: the port follows the last colon, and brackets are optional.
 func parseAddr(text string) (netip.AddrPort, error) {
-	i := strings.LastIndexByte(text, ':')
-	if i < 0 {
+	ip, port, found := strings.CutLast(text, ":")
+	if !found {
 		return netip.AddrPort{}, errNotPlain
 	}
-	ip := text[:i]
 	if inner, ok := strings.CutPrefix(ip, "["); ok {
 		ip = strings.TrimSuffix(inner, "]")
 	}
-	return joinAddr(ip, text[i+1:])
+	return joinAddr(ip, port)
 }
 
 func joinAddr(ip, port string) (netip.AddrPort, error) {

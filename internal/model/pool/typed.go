@@ -114,11 +114,11 @@ func normalizeAddress(s string, hasPortField bool) (string, error) {
 
 // cutPort cuts at the last colon, unless that is a part of an IPv6 address.
 func cutPort(s string) (host, port string, found bool) {
-	colon := strings.LastIndexByte(s, ':')
-	if colon < 0 || isIP(s) || strings.HasSuffix(s, "]") {
+	host, port, found = strings.CutLast(s, ":")
+	if !found || isIP(s) || strings.HasSuffix(s, "]") {
 		return s, "", false
 	}
-	return unwrap(s[:colon]), unwrap(s[colon+1:]), true
+	return unwrap(host), unwrap(port), true
 }
 
 // hasSeveralAddresses reports whether a text is a list of IP addresses, as "hostname -I" prints it.

@@ -111,17 +111,16 @@ func SplitPort(s string) (host string, port uint16, err error) {
 // PortHint returns a question for the reader where an IPv6 address may be meant to end in a port, as in 2001:db8::1:8080. It is
 // empty for all others.
 func PortHint(addr netip.AddrPort) string {
-	text := addr.Addr().String()
-	last := strings.LastIndexByte(text, ':')
-	if last < 0 {
+	head, last, found := strings.CutLast(addr.Addr().String(), ":")
+	if !found {
 		return ""
 	}
-	ip, err := netip.ParseAddr(text[:last])
-	port, portErr := ParsePort(text[last+1:])
+	ip, err := netip.ParseAddr(head)
+	port, portErr := ParsePort(last)
 	if err != nil || portErr != nil || port < 80 {
 		return ""
 	}
-	return "(is " + text[last+1:] + " the port? then write " + netip.AddrPortFrom(ip, port).String() + ")"
+	return "(is " + last + " the port? then write " + netip.AddrPortFrom(ip, port).String() + ")"
 }
 
 // ParsePort reads 1 to 65535 in plain decimal digits without a leading zero.

@@ -44,15 +44,13 @@ func bindsOf(s *haproxyconf.Section) (all []bind) {
 }
 
 func parseBind(l haproxyconf.Line, address string) bind {
-	address = strings.Trim(address, `"`)
-	colon := strings.LastIndexByte(address, ':')
-	if colon < 0 {
+	host, ports, found := strings.CutLast(strings.Trim(address, `"`), ":")
+	if !found {
 		return bind{Line: l}
 	}
-	first, last, _ := strings.Cut(address[colon+1:], "-")
+	first, last, _ := strings.Cut(ports, "-")
 	port, _ := strconv.ParseUint(first, 10, 16) // It is 0 for an unknown variable.
 	lastPort, _ := strconv.ParseUint(last, 10, 16)
-	host := address[:colon]
 	return bind{Line: l, host: host, ip: parseHost(host), port: uint16(port), lastPort: uint16(max(port, lastPort))}
 }
 

@@ -29,11 +29,11 @@ func parseAddress(text string) address {
 		return address{host: socketForm.ReplaceAllString(text, "$1")}
 	}
 	text = ipFamily.ReplaceAllString(text, "")
-	colon := strings.LastIndexByte(text, ':')
-	if colon < 0 { // a server at the client's port, or a file descriptor
+	host, port, found := strings.CutLast(text, ":")
+	if !found { // a server at the client's port, or a file descriptor
 		return address{text, "?"}
 	}
-	return address{strings.Replace(strings.Trim(text[:colon], "[]"), "localhost", "127.0.0.1", 1), text[colon+1:]}
+	return address{strings.Replace(strings.Trim(host, "[]"), "localhost", "127.0.0.1", 1), port}
 }
 
 func (a address) isSocket() bool { return a.port == "" }

@@ -105,7 +105,7 @@ func read(dir string) (Process, bool) {
 // parseStat reads "PID (NAME) STATE PARENT ...", where the 32nd field after the name is the signals that the process handles. The
 // name may itself hold parentheses. A zombie does not count.
 func parseStat(stat string) (Process, bool) {
-	head, rest, ok := cutLast(stat, ") ")
+	head, rest, ok := strings.CutLast(stat, ") ")
 	pid, name, found := strings.Cut(head, " (")
 	fields := strings.Fields(rest)
 	if !ok || !found || len(fields) < 32 || fields[0] == "Z" {
@@ -121,14 +121,6 @@ func parseStat(stat string) (Process, bool) {
 	}
 	handled, err := strconv.ParseUint(fields[31], 10, 64)
 	return Process{PID: id, Parent: parent, Name: name, Handled: handled}, err == nil
-}
-
-func cutLast(s, sep string) (before, after string, found bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
 }
 
 const (
