@@ -28,7 +28,7 @@ type keys struct {
 
 // openKeys reads the key file.
 func openKeys(file string, log *slog.Logger) (*keys, error) {
-	k := &keys{Files: reread.Files[string]{Read: reread.Text(file)}}
+	k := &keys{Read: reread.Text(file)}
 	content, err := k.Read()
 	if err != nil {
 		return nil, fmt.Errorf("key file: %w", err)

@@ -74,7 +74,7 @@ func TestAgeByPeer(t *testing.T) {
 
 func TestPeerNotesItsExchanges(t *testing.T) {
 	now := time.Now()
-	p := newPeer(entry{Member: Member{Name: "a"}}, nil)
+	p := newPeer(entry{Name: "a"}, nil)
 	if s := p.stats(p.askedAt.Add(time.Minute)); s != (PeerStats{Name: "a", Age: time.Minute}) {
 		t.Errorf("before the first exchange: %+v", s)
 	}

@@ -110,10 +110,8 @@ func (t *table) update(s nodeEvent, now time.Time) (before, after entry) {
 		before = *old
 	}
 	after = entry{
-		Member: Member{
-			Name: s.name, Addr: joinAddr(s.ip.String(), int(s.port)), Author: s.meta.author,
-			Tag: s.meta.tag, ClientURLs: s.meta.urls, Self: s.name == t.self, Since: now,
-		},
+		Name: s.name, Addr: joinAddr(s.ip.String(), int(s.port)), Author: s.meta.author,
+		Tag: s.meta.tag, ClientURLs: s.meta.urls, Self: s.name == t.self, Since: now,
 		ip: s.ip, port: s.port, leaving: s.meta.leaving,
 		numbered: s.meta.numbered, relays: s.meta.relays, clusterID: s.meta.clusterID,
 	}

@@ -94,10 +94,11 @@ func observationOf(r SyncResult, err error) live.Observation {
 	if err != nil {
 		return live.Observation{State: live.Unreachable, Err: err, Busy: errors.Is(err, ErrBusy)}
 	}
-	seen := live.Observation{State: live.Current, Dynamic: r.Dynamic, Commands: r.Commands, Evidence: live.Evidence{
+	seen := live.Observation{
+		State: live.Current, Dynamic: r.Dynamic, Commands: r.Commands,
 		Servers: r.Servers, Partial: r.Partial, RunsFile: r.RunsFile, OldWorkers: r.OldWorkers, OldTraffic: r.OldTraffic, IncompleteReason: r.IncompleteReason,
 		LacksFile: r.LacksFile,
-	}}
+	}
 	switch {
 	case r.Stopped:
 		seen.State = live.Stopped

@@ -213,7 +213,7 @@ func (s *Store) read(key Key, o GetOptions) (Result, *Error) {
 		err.Index = s.index.last
 		return Result{}, err
 	}
-	r := Result{Listing: Listing{Node: at.node}, Index: s.index.last}
+	r := Result{Node: at.node, Index: s.index.last}
 	if !at.node.IsDir() {
 		return r, nil
 	}

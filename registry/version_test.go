@@ -76,11 +76,11 @@ func TestFateOfAChange(t *testing.T) {
 
 func TestOnlyRestoredVersionsSaySo(t *testing.T) {
 	began := time.Now().Truncate(time.Millisecond)
-	restored := Version{version: version{node: NewRestoration(1).by.id}}
+	restored := Version{node: NewRestoration(1).by.id}
 	if at := restored.RestoredAt(); at.Before(began) || at.After(time.Now()) {
 		t.Errorf("restored at %v", at)
 	}
-	if at := (Version{version: version{node: NewAuthor(began)}}).RestoredAt(); !at.IsZero() {
+	if at := (Version{node: NewAuthor(began)}).RestoredAt(); !at.IsZero() {
 		t.Errorf("an ordinary change was restored at %v", at)
 	}
 }

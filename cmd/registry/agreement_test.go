@@ -225,7 +225,7 @@ func TestStatusKnowsThePreviousTarget(t *testing.T) {
 		})
 	}
 	r := route.Report{
-		Header: reports.Header{Name: "lb1", Config: "h.cfg"},
+		Name: "lb1", Config: "h.cfg",
 		Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}, Services: []string{"blue", "green"},
 	}
 	counts := traffic.Summary{Name: "lb1", Config: "h.cfg", Services: map[string]traffic.Service{"green": {Verdict: traffic.Failing}}}

@@ -36,7 +36,7 @@ type deploySite struct {
 
 func newDeploySite(t *testing.T) *deploySite {
 	t.Helper()
-	s := &deploySite{goneSite: goneSite{fleet: newFleet(t), dir: lbtest.ShortDir(t)}, port: lbtest.FreePort(t)}
+	s := &deploySite{fleet: newFleet(t), dir: lbtest.ShortDir(t), port: lbtest.FreePort(t)}
 	program := lbtest.Program(t, "haproxy")
 	fill := strings.NewReplacer("NODE", s.url, "DIR", s.dir, "PORT", s.port, "HAPROXY", program)
 	main, pools := s.write(t, "haproxy.cfg", fill.Replace(operatorsConf)), s.write(t, "pools.cfg", "backend frontends\n")

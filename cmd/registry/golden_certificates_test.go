@@ -22,8 +22,8 @@ func goldenCertificates(t *testing.T) {
 	g.changeMember("lb1", func(m *reports.Member) { m.HTTPS = true })
 	ca := httpstest.NewCA("Test CA")
 	report := https.Report{
-		Header: reports.Header{Name: "lb1", Config: goldenConfig, Member: goldenMember},
-		Sites:  map[https.Name]https.Served{},
+		Name: "lb1", Config: goldenConfig, Member: goldenMember,
+		Sites: map[https.Name]https.Served{},
 	}
 	upload := func(name https.Name, lastYear int) {
 		end := time.Date(lastYear, time.March, 1, 0, 0, 0, 0, time.UTC)
@@ -55,7 +55,7 @@ func goldenSecretCertificates(t *testing.T) {
 	g := newGolden(t, node.Config{Access: writeGoldenRules(t), SecretPrefix: []string{dirs.HTTPS}})
 	expired := httpstest.NewCA("Test CA").Issue(time.Unix(0, 0), time.Unix(1, 0), "old.test").Stored(https.Origin{IsUploaded: true})
 	g.set(https.Name("old.test").Key(https.UploadedDir), expired.Text())
-	report := https.Report{Header: reports.Header{Name: "lb1", Config: goldenConfig}}
+	report := https.Report{Name: "lb1", Config: goldenConfig}
 	g.set(reports.HTTPS.Key(dirs.Reports, report.Header), report.Text())
 	for _, role := range []string{"admin", "reader"} {
 		g.logIn(role)

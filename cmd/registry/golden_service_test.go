@@ -26,7 +26,7 @@ func (g *golden) followSettings(name string, own map[string]setting.State) {
 		files, _ := snapshot.Source{Client: g.client}.List(context.Background(), dirs.Settings)
 		entries := snapshot.NewSettings(files, nil, nil).Entries
 		r := setting.Report{
-			Header:  reports.Header{Name: name, Kind: "haproxy", Config: goldenConfig, Member: goldenMember},
+			Name: name, Kind: "haproxy", Config: goldenConfig, Member: goldenMember,
 			Answers: map[string]setting.Answer{},
 		}
 		for _, service := range []string{"blue", "green"} {
@@ -113,7 +113,7 @@ func goldenServiceWait(t *testing.T) {
 	nginx.Config = "/etc/nginx/upstreams.conf"
 	nginx.Member = ""
 	g.publish(nginx)
-	feed := route.Report{Header: reports.Header{Name: "old3", Kind: reports.KindFeed}, Services: []string{"green"}}
+	feed := route.Report{Name: "old3", Kind: reports.KindFeed, Services: []string{"green"}}
 	g.set(reports.Routes.Key(dirs.Reports, feed.Header), feed.Text())
 	g.run("service set green --sticky cookie --response-timeout 5m --http-check /up", "service set green --balance source --wait 1h")
 	g.run("service unset green balance --wait 1h", "service set blue --sticky cookie --wait 1h")

@@ -251,7 +251,7 @@ func newGoldenSides(t *testing.T) (*golden, route.Report) {
 	g.register("/services/green/green1", "10.0.2.1:80")
 	g.follow(g.report("lb1", "/services/green", "green1 10.0.2.1:80 up"))
 	return g, route.Report{
-		Header: reports.Header{Name: "lb1", Kind: "haproxy", Config: goldenConfig, Member: goldenMember}, Services: []string{"blue", "green"},
+		Name: "lb1", Kind: "haproxy", Config: goldenConfig, Member: goldenMember, Services: []string{"blue", "green"},
 		RoutesOnly: true,
 		Limits:     route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}},
 	}
@@ -267,7 +267,7 @@ func goldenRoutes(t *testing.T) {
 	g.set(route.Name("shop.test/api").HostKey(), "green")
 	g.set(route.Name("typo.test").Key(), "bleu")
 	routes.Limits = append(routes.Limits, route.Limit{Domains: []string{"shop.test"}, Services: []string{"*"}, FromHosts: true})
-	routes.Problems = []route.State{{Name: "typo.test", Fault: route.Fault{Reason: route.UnknownService, Detail: "bleu"}}}
+	routes.Problems = []route.State{{Name: "typo.test", Reason: route.UnknownService, Detail: "bleu"}}
 	g.route(routes)
 	g.count(map[string]traffic.Service{
 		"blue": counted(traffic.Answering, 540, 0, "10.0.1.1:80"), "green": counted(traffic.Answering, 60, 0, "10.0.2.1:80"),

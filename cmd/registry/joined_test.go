@@ -52,7 +52,7 @@ func TestJoinedHostIsNotGone(t *testing.T) {
 // addMachine writes the record of a joined machine, whose certificate is overdue for renewal after some time.
 func (f fleet) addMachine(id string, role pki.Role, name, state string, overdueIn time.Duration) {
 	f.t.Helper()
-	m := inventory.Machine{Identity: pki.Identity{ID: id, Role: role, Name: name, Services: []string{"web"}}}
+	m := inventory.Machine{ID: id, Role: role, Name: name, Services: []string{"web"}}
 	m.Overdue, m.Expires = time.Now().Add(overdueIn), time.Now().Add(overdueIn+24*time.Hour)
 	record, err := json.Marshal(m)
 	if err != nil {
@@ -94,7 +94,7 @@ func TestStatusOfJoinedFeed(t *testing.T) {
 	f := newFleet(t)
 	f.addMachine("a", pki.Balancer, "traefik", inventory.Online, time.Hour)
 	nodetest.Set(t, f.Client, "/services/web/fe1", "10.0.1.1:8080")
-	feed := route.Report{Header: reports.Header{Name: "traefik", Kind: reports.KindFeed}, Services: []string{"web"}}
+	feed := route.Report{Name: "traefik", Kind: reports.KindFeed, Services: []string{"web"}}
 	nodetest.Set(t, f.Client, reports.Routes.Key(dirs.Reports, feed.Header), feed.Text())
 	f.want("status", 0, "1 reporting (traefik)")
 }
@@ -152,7 +152,7 @@ func TestWaitsDoNotWarnEarly(t *testing.T) {
 			t.Error(got)
 		}
 		report := route.Report{
-			Header: reports.Header{Name: "lb1"}, Services: []string{"web"},
+			Name: "lb1", Services: []string{"web"},
 			Limits: route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}},
 		}
 		nodetest.Set(t, f.Client, reports.Routes.Key(dirs.Reports, report.Header), report.Text())

@@ -14,7 +14,6 @@ import (
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/route"
-	"rollcall/internal/ops"
 	"rollcall/internal/ops/routes"
 )
 
@@ -54,7 +53,7 @@ func (f *changeFlags) operator(app *cli, cmd *cobra.Command) (routes.Operator, e
 		return routes.Operator{}, &usageError{cmd: cmd, err: fmt.Errorf("--wait %v: must be positive", f.wait)}
 	}
 	src, err := f.source(app)
-	o := routes.Operator{Session: ops.Session{Source: src, Wait: f.wait, Progress: app.stderr}}
+	o := routes.Operator{Source: src, Wait: f.wait, Progress: app.stderr}
 	o.Done = func(c routes.Change) error { return printResult(app.stdout, f.json, c, printLine) }
 	for _, name := range []string{"wait", "endpoints", "cacert", "cert", "key", "token-file", "report"} {
 		if app.origins[name].Source != settings.Flag {

@@ -28,7 +28,7 @@ const reportRoot = dirs.Reports
 // router returns the report of a load balancer that allows all routes, and has the services blue, green and idle. Idle has no healthy host.
 func router(name string) route.Report {
 	return route.Report{
-		Header:   reports.Header{Name: name, Kind: "haproxy", Config: "/etc/lb.cfg", Member: "0000000" + name[len(name)-1:]},
+		Name: name, Kind: "haproxy", Config: "/etc/lb.cfg", Member: "0000000" + name[len(name)-1:],
 		Limits:   route.Limits{{Domains: []string{"*"}, Services: []string{"*"}, FromHosts: true}},
 		Services: []string{"blue", "green", "idle"}, Unhealthy: []string{"idle"},
 	}
@@ -305,7 +305,7 @@ Your own rules in a load balancer's configuration win over routes, and are not s
 	f.want("why HTTP://A.test/%61pi", 0, "lb3: 503 from route a.test -> idle")
 	f.want("why http://a.test:80/apix --json", 0, `"route":"a.test","target":"idle","unavailable":true`)
 	waiting := router("lb1")
-	waiting.Problems = []route.State{{Name: "c.test", Fault: route.Fault{Reason: route.AwaitsHost, Detail: "gone"}}}
+	waiting.Problems = []route.State{{Name: "c.test", Reason: route.AwaitsHost, Detail: "gone"}}
 	f.publish(waiting)
 	f.want("why http://c.test", 0, "no route matches", "route c.test would match; it takes effect once the load balancer has checked a host of service gone")
 }

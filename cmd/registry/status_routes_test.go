@@ -73,7 +73,7 @@ func TestStatusOfRoutes(t *testing.T) {
 func (f fleet) reportRoutes(name string) {
 	f.t.Helper()
 	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
-	r := route.Report{Header: reports.Header{Name: name, Config: "/etc/haproxy/haproxy.cfg"}, Limits: limits, Services: []string{"x"}}
+	r := route.Report{Name: name, Config: "/etc/haproxy/haproxy.cfg", Limits: limits, Services: []string{"x"}}
 	nodetest.Set(f.t, f.Client, reports.Routes.Key(dirs.Reports, r.Header), r.Text())
 }
 

@@ -103,7 +103,7 @@ func TestGoneDirectoriesMakeRoom(t *testing.T) {
 	see(false, false, "shop")
 	see(true, false, append(jobs[1:], "web", "shop")...) // job0 may have living hosts.
 	for _, job := range jobs {
-		d.noteCause("/s", follow.Change{Kind: follow.ChangeDeleted, Entry: pool.Entry{Key: job + "/1"}})
+		d.noteCause("/s", follow.Change{Kind: follow.ChangeDeleted, Key: job + "/1"})
 	}
 	see(true, true, append(jobs[1:], "web", "shop")...)
 	see(true, true, "web", "shop")

@@ -20,7 +20,7 @@ import (
 // revoke revokes the machine one, as a host of services.
 func (s *edge) revoke(t *testing.T, services ...string) {
 	t.Helper()
-	record, err := json.Marshal(inventory.Machine{Identity: pki.Identity{Role: pki.Host, Name: "one", ID: services[0], Services: services}})
+	record, err := json.Marshal(inventory.Machine{Role: pki.Host, Name: "one", ID: services[0], Services: services})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -180,7 +180,7 @@ type cluster struct {
 func newCluster(t *testing.T, topic *reports.Topic) *cluster {
 	t.Helper()
 	direct, transport := nodetest.InMemory(t)
-	c := &cluster{T: t, Source: snapshot.Source{Client: direct, Reports: dirs.Reports}, topic: topic, transport: transport, first: confirms}
+	c := &cluster{T: t, Client: direct, Reports: dirs.Reports, topic: topic, transport: transport, first: confirms}
 	if topic == reports.HTTPS {
 		c.issueCertificate()
 	}
@@ -251,7 +251,7 @@ func (c *cluster) run() ending {
 	defer commands.Close()
 	c.after(0, func() { c.report(lb1, c.first) })
 	var out strings.Builder
-	session := ops.Session{Source: snapshot.Source{Client: commands, Reports: dirs.Reports}, Wait: limit, Progress: &out}
+	session := ops.Session{Client: commands, Reports: dirs.Reports, Wait: limit, Progress: &out}
 	began := time.Now()
 	err = topics[c.topic].change(c.Context(), session)
 	got := ending{succeeds, time.Since(began), fmt.Sprint(&out, err)}

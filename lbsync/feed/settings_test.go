@@ -14,8 +14,8 @@ import (
 func TestSettingsInTraefiksFeed(t *testing.T) {
 	servers := []pool.Server{{Addr: netip.MustParseAddrPort("10.0.0.4:80"), State: pool.Up}}
 	routes := route.Table{
-		{Route: route.Route{Name: "a.test"}, To: route.To("web")},
-		{Route: route.Route{Name: "b.test"}, To: route.Target{First: "api", Second: "web", Share: 50}},
+		{Name: "a.test", To: route.To("web")},
+		{Name: "b.test", To: route.Target{First: "api", Second: "web", Share: 50}},
 	}
 	text := string(traefikFeed([]pool.Pool{{Name: "api", Servers: servers}, {Name: "web", Servers: servers}}, routes,
 		map[string]setting.Values{

@@ -120,7 +120,7 @@ func (s *Service) AddBalancer(b hoststate.Balancer) {
 
 // balancers returns the service without its hosts. The prefix stands for any.
 func (s Service) balancers() *snapshot.Service {
-	one := &snapshot.Service{Service: hoststate.Service{Prefix: "/service"}}
+	one := &snapshot.Service{Prefix: "/service"}
 	for _, r := range s.Reports {
 		r.balancer.Report, r.balancer.Traffic = r.Report, r.Traffic
 		one.Balancers = append(one.Balancers, r.balancer)

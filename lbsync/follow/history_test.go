@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/model/pool"
 	"rollcall/registry/client"
 )
 
@@ -43,7 +42,7 @@ const atFirst, atSecond = indexesPerNode + 60_000, 2*indexesPerNode + 60_000
 
 // changeAt returns a change of the key a/h or of its directory.
 func changeAt(kind ChangeKind, key string, index uint64) Change {
-	return Change{Kind: kind, Entry: pool.Entry{Key: key}, Dir: key == "a", Index: index}
+	return Change{Kind: kind, Key: key, Dir: key == "a", Index: index}
 }
 
 // The history of another node is read from before the key was last seen, so it can have removals that explain nothing.

@@ -80,7 +80,7 @@ type mirror struct {
 
 func (o Options) newMirror(prefix string, r reader) *mirror {
 	return &mirror{
-		upstream: upstream{prefix: prefix, source: o.Source}, timing: o.Timing, reader: r,
+		prefix: prefix, source: o.Source, timing: o.Timing, reader: r,
 		asked: make(chan struct{}, 1), turn: make(chan struct{}, 1), entries: newEntrySet(nil),
 	}
 }

@@ -67,7 +67,7 @@ func isRestoredLease(n *client.Node) bool {
 // correct returns a listing of hosts without what the node has missed lately.
 func (r *registrySource) correct(prefix string, found fileListing) listing {
 	dir := strings.TrimSuffix(prefix, "/")
-	l := listing{Listing: Listing{Index: found.index}, restored: map[string]bool{}}
+	l := listing{Index: found.index, restored: map[string]bool{}}
 	for _, n := range r.deletions.filter(dir, found) {
 		key := strings.TrimPrefix(n.Key, dir+"/")
 		l.Entries = append(l.Entries, pool.Entry{Key: key, Value: n.Value})
@@ -213,9 +213,11 @@ func nextEvent(ctx context.Context, w *client.Watcher, prefix string) (event, er
 
 // ChangeOf returns what an event of the v2 API changes below a prefix.
 func ChangeOf(resp *client.Response, prefix string) Change {
-	c := Change{Index: resp.Node.ModifiedIndex, Dir: resp.Node.Dir || resp.PrevNode != nil && resp.PrevNode.Dir}
-	c.Key = strings.TrimPrefix(strings.TrimPrefix(resp.Node.Key, strings.TrimSuffix(prefix, "/")), "/")
-	c.Value = resp.Node.Value
+	c := Change{
+		Index: resp.Node.ModifiedIndex, Dir: resp.Node.Dir || resp.PrevNode != nil && resp.PrevNode.Dir,
+		Key:   strings.TrimPrefix(strings.TrimPrefix(resp.Node.Key, strings.TrimSuffix(prefix, "/")), "/"),
+		Value: resp.Node.Value,
+	}
 	switch resp.Action {
 	case client.ActionDelete, client.ActionCompareAndDelete:
 		c.Kind = ChangeDeleted

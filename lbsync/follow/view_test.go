@@ -11,20 +11,19 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"rollcall/internal/model/pool"
 	"rollcall/lbsync/guard"
 )
 
 func set(key, value string) Change {
-	return Change{Kind: ChangeSet, Entry: pool.Entry{Key: key, Value: value}}
+	return Change{Kind: ChangeSet, Key: key, Value: value}
 }
 
 func removal(kind ChangeKind, key string) Change {
-	return Change{Kind: kind, Entry: pool.Entry{Key: key}}
+	return Change{Kind: kind, Key: key}
 }
 
 func removedDir(kind ChangeKind, key string) Change {
-	return Change{Kind: kind, Entry: pool.Entry{Key: key}, Dir: true}
+	return Change{Kind: kind, Key: key, Dir: true}
 }
 
 // A viewer is a reader with a view, as a service is.

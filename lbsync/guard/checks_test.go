@@ -87,7 +87,7 @@ func TestChecks(t *testing.T) {
 		"dead, then another program":   {firstIs(Unconfirmed), []step{{"x+++", "####"}, {"x+++", ".###"}, {"----", ".###"}, {"----", ".###"}}},
 		"restarted with a wrong check": {nil, []step{{"x+++", "####"}, {"x+++", ".###"}, {"----", ".###"}, {"----", "####"}}},
 	} {
-		b := &balancer{Checks: Checks{Policy: testPolicy(nil)}}
+		b := &balancer{Policy: testPolicy(nil)}
 		for n := range 4 {
 			b.servers = append(b.servers, Checked{Addr: hostAddr(n), Up: true, Left: 2, Fall: 2})
 		}
@@ -104,7 +104,7 @@ func TestChecks(t *testing.T) {
 
 // A pool of new servers fails open only when each of them has failed a check. One that joins later does not close it again.
 func TestFirstChecksComeBeforeFailingOpen(t *testing.T) {
-	b := &balancer{Checks: Checks{Policy: testPolicy(nil)}, servers: []Checked{{Addr: hostAddr(0), Fall: 2}, {Addr: hostAddr(1), Fall: 2}}}
+	b := &balancer{Policy: testPolicy(nil), servers: []Checked{{Addr: hostAddr(0), Fall: 2}, {Addr: hostAddr(1), Fall: 2}}}
 	for _, step := range []struct{ results, up string }{{"??", ".."}, {"-?", ".."}, {"--", "##"}, {"-?", "#."}, {"-+", ".#"}} {
 		if _, up := b.check(step.results); up != step.up {
 			t.Errorf("after %s: %s, want %s", step.results, up, step.up)
@@ -115,7 +115,7 @@ func TestFirstChecksComeBeforeFailingOpen(t *testing.T) {
 // A server that has joined again shows the result of its last check from before that, until its next one ends.
 func TestOutdatedResultIsNoSignOfDeath(t *testing.T) {
 	rejoined := Checked{Addr: hostAddr(0), Result: ResultFailed, Unreachable: true, Up: true, Left: 2, Fall: 2}
-	b := &balancer{Checks: Checks{Policy: testPolicy(nil)}, servers: []Checked{rejoined}}
+	b := &balancer{Policy: testPolicy(nil), servers: []Checked{rejoined}}
 	b.Standing.Registrations = map[netip.AddrPort]Registration{hostAddr(0): Unconfirmed}
 	b.decide()
 	for n := range 3 {
@@ -128,7 +128,7 @@ func TestOutdatedResultIsNoSignOfDeath(t *testing.T) {
 // With "fall 3", lbsync may miss any one check without a moment in which no server is up. The third failed check still is the one that counts.
 func TestLateDecisionLeavesNoGap(t *testing.T) {
 	for missed := range 5 {
-		b := &balancer{Checks: Checks{Policy: testPolicy(nil)}, servers: []Checked{{Addr: hostAddr(0), Up: true, Left: 3, Fall: 3}}}
+		b := &balancer{Policy: testPolicy(nil), servers: []Checked{{Addr: hostAddr(0), Up: true, Left: 3, Fall: 3}}}
 		for n := 1; n <= 5; n++ {
 			if n == missed {
 				b.checkUnseen("-")
@@ -141,7 +141,7 @@ func TestLateDecisionLeavesNoGap(t *testing.T) {
 
 // A server that was marked up while all failed leaves after "fall" checks in sum, if another one has recovered.
 func TestForgivenChecksStillCount(t *testing.T) {
-	b := &balancer{Checks: Checks{Policy: testPolicy(nil)}, servers: []Checked{{Addr: hostAddr(0), Fall: 3}, {Addr: hostAddr(1), Fall: 3}}}
+	b := &balancer{Policy: testPolicy(nil), servers: []Checked{{Addr: hostAddr(0), Fall: 3}, {Addr: hostAddr(1), Fall: 3}}}
 	for i, step := range []struct{ results, up string }{{"++", "##"}, {"--", "##"}, {"+-", "##"}, {"+-", "#."}} {
 		if _, up := b.check(step.results); up != step.up {
 			t.Errorf("step %d: %s, want %s", i, up, step.up)

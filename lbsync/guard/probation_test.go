@@ -60,7 +60,7 @@ func TestOutliersProbation(t *testing.T) {
 // One sticky client polls the other host. That is worth a wait, but must not fail a deploy.
 func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
 	t.Parallel()
-	old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Pinned: 1, Answered: 1}}
+	old := Counted{Addr: siblingAddr(1), Weight: 100, Pinned: 1, Answered: 1}
 	added := Counted{Addr: siblingAddr(2), Weight: 100}
 	o := Outliers{IsStrict: true}
 	now := time.Now()
@@ -77,7 +77,7 @@ func TestOutliersNeedNoEvidenceOnAQuietSite(t *testing.T) {
 // Deploy scripts from before strict probation are neither refused nor delayed.
 func TestOutliersProbationEndsByTimeUnlessStrict(t *testing.T) {
 	t.Parallel()
-	old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Pinned: 50, Answered: 50}}
+	old := Counted{Addr: siblingAddr(1), Weight: 100, Pinned: 50, Answered: 50}
 	added := Counted{Addr: siblingAddr(2), Weight: 100}
 	var o Outliers
 	now := time.Now()
@@ -108,7 +108,7 @@ func TestOutliersProbationAfterAPause(t *testing.T) {
 		"its pages hang":         {true, false, first{Balanced: 2, Waiting: 2}, true},
 		"a hash brings failures": {true, false, first{Balanced: 2, Failed: 2}, true},
 	} {
-		old := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 2, Answered: 2}}
+		old := Counted{Addr: siblingAddr(1), Weight: 100, Balanced: 2, Answered: 2}
 		added := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: tt.added}
 		o := Outliers{IsStrict: true, MaySkipHosts: tt.isHashed}
 		now := time.Now()
@@ -129,8 +129,8 @@ func TestOutliersProbationAfterAPause(t *testing.T) {
 
 func TestOutliersCompareHostsThatAreAllNew(t *testing.T) {
 	t.Parallel()
-	good := Counted{Addr: siblingAddr(1), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20}}
-	bad := Counted{Addr: siblingAddr(2), Weight: 100, Outcomes: traffic.Outcomes{Balanced: 20, Answered: 20, Rejected: 20}}
+	good := Counted{Addr: siblingAddr(1), Weight: 100, Balanced: 20, Answered: 20}
+	bad := Counted{Addr: siblingAddr(2), Weight: 100, Balanced: 20, Answered: 20, Rejected: 20}
 	o := Outliers{IsStrict: true}
 	now := time.Now()
 	o.Decide(now, nil, 0)

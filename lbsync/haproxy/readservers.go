@@ -193,7 +193,7 @@ func (r *record) checkReason() string {
 
 func readStatServer(r *record, backend string) *runningServer {
 	s := &runningServer{
-		ref:      ref{backend: backend, server: strings.Clone(r.text("svname"))},
+		backend: backend, server: strings.Clone(r.text("svname")),
 		maxConn:  r.number("slim"),
 		backup:   r.number("bck") == 1,
 		sessions: r.number("scur"),

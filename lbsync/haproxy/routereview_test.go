@@ -68,7 +68,7 @@ func (s *ruledSite) review(t *testing.T) route.Fault {
 	}
 	check := config.Command{"haproxy", "-f", s.dir + "/haproxy.cfg", "-f", "{file}"}
 	m := &routeMap{path: s.dir + "/routes.map", loading: func() loading { return findLoading(s.dir+"/pools.cfg", check) }}
-	return m.Review(route.Table{{Route: route.Route{Name: route.Name(s.name), Target: target}, To: target}})[route.Name(s.name)]
+	return m.Review(route.Table{{Name: route.Name(s.name), Target: target, To: target}})[route.Name(s.name)]
 }
 
 func (s *ruledSite) start(t *testing.T) {

@@ -199,7 +199,7 @@ func TestTrafficWithRetries(t *testing.T) {
 			if tt.reply == refuse {
 				n = host.Requests // Nobody else can count them.
 			}
-			want := traffic.Host{Counts: traffic.Counts{Requests: n, Failed: n}, Failing: tt.others != ""}
+			want := traffic.Host{Requests: n, Failed: n, Failing: tt.others != ""}
 			if host != want || got.Counts != visitors {
 				t.Errorf("got %+v, want the host %+v and the service %+v", got, want, visitors)
 			}

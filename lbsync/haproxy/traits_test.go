@@ -5,12 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/lbsync/guard"
 	"rollcall/lbsync/internal/haproxyconf"
 )
 
 func TestTraits(t *testing.T) {
-	fallback, strict := traits{Backend: guard.Backend{Fallback: true}}, traits{Backend: guard.Backend{Strict: true}}
+	fallback, strict := traits{Fallback: true}, traits{Strict: true}
 	for text, want := range map[string]traits{
 		"errorfile 503 /etc/haproxy/errors/503.http\nbackend web\n option httpchk":           {},
 		"errorfiles shop 404\nbackend web":                                                   {},

@@ -35,17 +35,17 @@ type change struct {
 
 // Set puts an entry under a prefix.
 func (r *Registry) Set(prefix, key, value string) {
-	r.change(prefix, follow.Change{Kind: follow.ChangeSet, Entry: pool.Entry{Key: key, Value: value}})
+	r.change(prefix, follow.Change{Kind: follow.ChangeSet, Key: key, Value: value})
 }
 
 // Delete removes an entry on purpose.
 func (r *Registry) Delete(prefix, key string) {
-	r.change(prefix, follow.Change{Kind: follow.ChangeDeleted, Entry: pool.Entry{Key: key}})
+	r.change(prefix, follow.Change{Kind: follow.ChangeDeleted, Key: key})
 }
 
 // Expire ends an entry's lease.
 func (r *Registry) Expire(prefix, key string) {
-	r.change(prefix, follow.Change{Kind: follow.ChangeExpired, Entry: pool.Entry{Key: key}})
+	r.change(prefix, follow.Change{Kind: follow.ChangeExpired, Key: key})
 }
 
 // Forget loses entries and all memory of changes, as a registry that was restarted does. Watches lose their place.

@@ -182,7 +182,7 @@ func TestNoCutOfAnAddressOfOthers(t *testing.T) {
 // With lbsync's own locations, two streams of one HTTP/2 client hold up other hosts only until the idle clients have closed.
 func TestOldWorkerWithOwnLocationsSettles(t *testing.T) {
 	const joined = nginxlocations.Header + "http2 on; keepalive_min_timeout 5s; client_header_timeout 3s;"
-	stream := conn{Conn: procs.Conn{Remote: chat, Outgoing: true}, answered: true}
+	stream := conn{Remote: chat, Outgoing: true, answered: true}
 	for name, tt := range map[string]struct {
 		config  string
 		age     time.Duration

@@ -23,7 +23,7 @@ func TestLocationsFitPreviousUpstreams(t *testing.T) {
 	}
 	var names []string
 	for _, timeout := range []time.Duration{5 * time.Minute, 90 * time.Second} {
-		service := config.Service{Balancing: config.Balancing{ResponseTimeout: config.Duration(timeout)}}
+		service := config.Service{ResponseTimeout: config.Duration(timeout)}
 		target, err := NewTarget(conf, Options{Services: map[string]config.Service{"web": service}})
 		if err != nil {
 			t.Fatal(err)
@@ -86,7 +86,7 @@ func TestCookieValueMatchesHAProxy(t *testing.T) {
 func TestLocationsReuseConnectionsOnRequest(t *testing.T) {
 	conf := Settings{Config: "pools.conf", Locations: "locations.conf", Services: []string{"web"}, Routes: true}
 	for extra, reuses := range map[string]bool{"": false, "least_conn;": false, "keepalive 32;": true} {
-		service := config.Service{Balancing: config.Balancing{Extra: map[string]string{extraKey: extra}}}
+		service := config.Service{Extra: map[string]string{extraKey: extra}}
 		target, err := NewTarget(conf, Options{Services: map[string]config.Service{"web": service}})
 		if err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 )
 
 func ruleFor(name, service string) route.Rule {
-	return route.Rule{Route: route.Route{Name: route.Name(name), Target: route.To(service)}, To: route.To(service)}
+	return route.Rule{Name: route.Name(name), Target: route.To(service), To: route.To(service)}
 }
 
 // targetAmong returns a target with routes for an nginx that does not run. RULES in its blocks stands for the route rules.

@@ -152,7 +152,7 @@ func (s *search) blame(c change, next []pool.Pool) {
 }
 
 func (s *search) refuse(c change, err error) {
-	r := refusal{Entry: Entry{Addr: c.server.Addr, Error: err.Error()}, server: c.server}
+	r := refusal{Addr: c.server.Addr, Error: err.Error(), server: c.server}
 	present := s.pools[c.service].Servers
 	r.alone = len(present) == 0
 	if at := slices.IndexFunc(present, func(p pool.Server) bool { return p.Addr == c.server.Addr }); at >= 0 {

@@ -138,7 +138,7 @@ func fromFile(pools []pool.Pool, oldWorkers int) []Host {
 	out := []Host{} // Not nil: it is known that there are none.
 	for _, p := range pools {
 		for _, s := range p.Servers {
-			one := Host{Service: p.Name, Addr: s.Addr, State: s.State, Health: "unknown", Role: Role{Backup: s.Backup}}
+			one := Host{Service: p.Name, Addr: s.Addr, State: s.State, Health: "unknown", Backup: s.Backup}
 			if s.State != pool.Up {
 				one.Sessions = oldWorkers
 			}

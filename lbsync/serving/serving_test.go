@@ -118,7 +118,7 @@ func TestReportInto(t *testing.T) {
 		for n := range random.IntN(8) {
 			view.Hosts = append(view.Hosts, Host{
 				Service: services[random.IntN(len(services))], Addr: smallAddr(n), State: []pool.State{pool.Up, pool.Drain, ""}[random.IntN(3)],
-				Health: []string{"up", "down", "unknown"}[random.IntN(3)], Role: Role{Backup: random.IntN(2) == 0, Unchecked: random.IntN(4) == 0},
+				Health: []string{"up", "down", "unknown"}[random.IntN(3)], Backup: random.IntN(2) == 0, Unchecked: random.IntN(4) == 0,
 			})
 		}
 		reused = view.ReportInto(reused, services)

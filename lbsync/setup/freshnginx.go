@@ -244,8 +244,8 @@ type nginxData struct {
 // templateData also returns the files for HTTPS, which need the cluster's CA.
 func (s *freshNginx) templateData(ctx context.Context) (data nginxData, includes []nginxcerts.Include, err error) {
 	data = nginxData{
-		connection: connection{Endpoints: s.Endpoints, TLS: s.TLS, TokenFile: s.tokenFile, Name: s.Name},
-		StateDir:   s.StateDir, Header: frontendHeader, Dir: servicesDir, Service: s.Service, Others: names{s.Service: true}.free("others"),
+		Endpoints: s.Endpoints, TLS: s.TLS, TokenFile: s.tokenFile, Name: s.Name,
+		StateDir: s.StateDir, Header: frontendHeader, Dir: servicesDir, Service: s.Service, Others: names{s.Service: true}.free("others"),
 		Frontend: s.frontend.path, Features: s.features.path, Pools: s.pools.path, Locations: s.locations.path,
 		Check: s.command("-t"), Reload: s.command("-s", "reload"),
 	}

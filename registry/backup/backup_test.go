@@ -71,7 +71,7 @@ func TestSummary(t *testing.T) {
 		t.Errorf("%v, want %v", all, want)
 	}
 	want := backup.Summary{
-		Header:  backup.Header{Node: "dot", Cluster: "rollcall", Index: snap.Index, Stamp: snap.Stamp, Time: snap.Time.Round(0).UTC()},
+		Node: "dot", Cluster: "rollcall", Index: snap.Index, Stamp: snap.Stamp, Time: snap.Time.Round(0).UTC(),
 		Entries: 5, Dirs: 3, Leased: 1, Bytes: int64(len(b)), SHA256: sum.SHA256,
 	}
 	if sum != want {

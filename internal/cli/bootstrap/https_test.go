@@ -9,7 +9,6 @@ import (
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/https"
 	"rollcall/internal/model/https/httpstest"
-	"rollcall/internal/model/reports"
 )
 
 func TestDescribeHTTPS(t *testing.T) {
@@ -21,15 +20,15 @@ func TestDescribeHTTPS(t *testing.T) {
 		report https.Report
 		want   string
 	}{
-		{https.Report{Header: reports.Header{Name: "other"}, Sites: serving}, "not installed yet"},
-		{https.Report{Header: reports.Header{Name: "lb"}}, "not installed yet"},
-		{https.Report{Header: reports.Header{Name: "lb"}, Sites: serving}, "It serves HTTPS for a.test."},
+		{https.Report{Name: "other", Sites: serving}, "not installed yet"},
+		{https.Report{Name: "lb"}, "not installed yet"},
+		{https.Report{Name: "lb", Sites: serving}, "It serves HTTPS for a.test."},
 		{
-			https.Report{Header: reports.Header{Name: "lb"}, Sites: map[https.Name]https.Served{"a.test": {Fault: "short key"}}},
+			https.Report{Name: "lb", Sites: map[https.Name]https.Served{"a.test": {Fault: "short key"}}},
 			"no HTTPS for a.test: short key.",
 		},
-		{https.Report{Header: reports.Header{Name: "lb"}, Error: "add this", Lines: []string{"bind :443"}}, "add this bind :443"},
-		{https.Report{Header: reports.Header{Name: "lb"}, IsExempt: true}, "https: false"},
+		{https.Report{Name: "lb", Error: "add this", Lines: []string{"bind :443"}}, "add this bind :443"},
+		{https.Report{Name: "lb", IsExempt: true}, "https: false"},
 	} {
 		v := &snapshot.HTTPS{State: state}
 		v.Reports = []https.Report{c.report}

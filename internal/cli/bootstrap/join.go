@@ -157,9 +157,9 @@ func newJoiner(o JoinOptions) (*joiner, role, error) {
 		return j, hooksRole{}, nil
 	case pki.Host:
 		if o.Docker {
-			return j, &dockerRole{agentRole: agentRole{joiner: j}}, nil
+			return j, &dockerRole{joiner: j}, nil
 		}
-		return j, &hostRole{agentRole: agentRole{joiner: j}}, nil
+		return j, &hostRole{joiner: j}, nil
 	default:
 		return j, newBalancerRole(j), nil
 	}

@@ -11,7 +11,7 @@ import (
 func TestRoutesAreExplained(t *testing.T) {
 	status := someStatus()
 	status.Targets[0].Routes = &lbsync.RouteStatus{Count: 5, Error: "disk\x1b full", MoreProblems: 2, Problems: []route.State{
-		{Name: "a.test", Target: route.To("web"), Fault: route.Fault{Reason: route.UnknownService, Detail: "new"}},
+		{Name: "a.test", Target: route.To("web"), Reason: route.UnknownService, Detail: "new"},
 	}}
 	var all, host strings.Builder
 	if err := PrintStatus(&all, status); err != nil {

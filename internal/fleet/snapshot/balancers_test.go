@@ -22,8 +22,10 @@ func TestBalancersWithoutMembers(t *testing.T) {
 		var files []File
 		for i, member := range tt.members {
 			report := reports.Report{Version: 1, Complete: true, Name: "lb", Config: "/lb.cfg", Member: member, Prefix: tt.prefixes[i]}
-			f := File{Key: fmt.Sprint(reports.Dir("/r", report.Prefix), "/lb.", i)}
-			f.Value = report.Text()
+			f := File{
+				Key:   fmt.Sprint(reports.Dir("/r", report.Prefix), "/lb.", i),
+				Value: report.Text(),
+			}
 			files = append(files, f)
 		}
 		r := Source{}.newReported()

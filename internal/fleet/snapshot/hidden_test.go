@@ -11,13 +11,13 @@ import (
 	"rollcall/internal/model/setting"
 )
 
-func fileOf(key, value string) File { return File{Key: key, Entry: hoststate.Entry{Value: value}} }
+func fileOf(key, value string) File { return File{Key: key, Value: value} }
 
 // reportedSettings has a load balancer with the services db and web.
 func reportedSettings() (r *reported, key string) {
 	member := reports.Member{ID: "0a1b2c3d", Name: "lb1", Config: "f", Settings: true}
 	report := setting.Report{
-		Header: reports.Header{Name: "lb1", Config: "f", Member: member.ID},
+		Name: "lb1", Config: "f", Member: member.ID,
 		Groups: []setting.Group{{Services: []string{"db", "web"}}},
 	}
 	r = Source{}.newReported()

@@ -64,10 +64,12 @@ func (v *HTTPS) For(site https.Site, routes *Routes) HTTPS {
 		r := routes.ReportOf(m)
 		return r.Kind == reports.KindFeed || !site.IsFor(r.Limits)
 	}
-	takers := HTTPS{State: v.State}
-	takers.Reports = slices.DeleteFunc(slices.Clone(v.Reports), refuses)
-	takers.Silent = slices.DeleteFunc(slices.Clone(v.Silent), isUnconcerned)
-	takers.Older = slices.DeleteFunc(slices.Clone(v.Older), isUnconcerned)
+	takers := HTTPS{
+		State:   v.State,
+		Reports: slices.DeleteFunc(slices.Clone(v.Reports), refuses),
+		Silent:  slices.DeleteFunc(slices.Clone(v.Silent), isUnconcerned),
+		Older:   slices.DeleteFunc(slices.Clone(v.Older), isUnconcerned),
+	}
 	return takers
 }
 

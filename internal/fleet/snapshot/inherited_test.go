@@ -19,10 +19,10 @@ func TestSafeToStopUnderAnotherPrefix(t *testing.T) {
 		"its name, without a port":     {"10.0.0.4", "10.0.0.4:80", "vm4", false},
 		"another name, without a port": {"10.0.0.4", "10.0.0.5:80", "vm5", true},
 	} {
-		web := &Service{Service: hoststate.Service{
+		web := &Service{
 			Prefix: "/web", Entries: map[string]hoststate.Entry{"vm4": {Value: tt.value}},
 			Balancers: []hoststate.Balancer{hoststate.NewBalancer(reports.Report{Name: "lb1", Complete: true})},
-		}}
+		}
 		snap := Snapshot{Services: []*Service{web}}
 		web.Hosts = web.Summarize(snap.At)
 		held := map[string]map[netip.AddrPort]string{"/wbe": {netip.MustParseAddrPort(tt.heldAddr): tt.heldKey}}

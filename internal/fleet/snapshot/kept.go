@@ -43,7 +43,7 @@ func withKeptMarks(files []File, balancers []hoststate.Balancer) []File {
 		}
 		files = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Key == c.Key })
 		if !c.Deleted {
-			files = append(files, File{Key: c.Key, Entry: hoststate.Entry{Value: c.Value}})
+			files = append(files, File{Key: c.Key, Value: c.Value})
 		}
 	}
 	return files

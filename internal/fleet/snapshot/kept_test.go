@@ -28,7 +28,7 @@ func TestOnlyMarksThatAllKeepReplaceTheRegistrys(t *testing.T) {
 			balancers = append(balancers, hoststate.Balancer{Label: fmt.Sprint("lb", i), Newer: changes})
 		}
 		var got []string
-		for _, f := range withKeptMarks([]File{{Key: ended.Key, Entry: hoststate.Entry{Value: "kernel"}}}, balancers) {
+		for _, f := range withKeptMarks([]File{{Key: ended.Key, Value: "kernel"}}, balancers) {
 			got = append(got, f.Key+"="+f.Value)
 		}
 		if fmt.Sprint(got) != test.want {

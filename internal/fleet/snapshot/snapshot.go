@@ -162,7 +162,7 @@ func (s Source) ReadServices(ctx context.Context, balancers []hoststate.Balancer
 func (s Source) assemble(ctx context.Context, snap *Snapshot, prefixes []string, balancers []hoststate.Balancer, files []File, r *reported) error {
 	all := make(services, len(prefixes))
 	for _, prefix := range prefixes {
-		all[prefix] = &Service{Service: hoststate.Service{Prefix: prefix, Entries: map[string]hoststate.Entry{}, Missing: map[string]hoststate.Missing{}}}
+		all[prefix] = &Service{Prefix: prefix, Entries: map[string]hoststate.Entry{}, Missing: map[string]hoststate.Missing{}}
 		snap.Services = append(snap.Services, all[prefix])
 	}
 	for _, b := range balancers {

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"rollcall/internal/model/hoststate"
 )
 
 func TestClassify(t *testing.T) {
@@ -33,7 +31,7 @@ func TestClassify(t *testing.T) {
 		for entry := range strings.FieldsSeq(c.entries) {
 			entry, hasTTL := strings.CutSuffix(entry, "~")
 			key, value, _ := strings.Cut(entry, "=")
-			f := File{Key: key, Entry: hoststate.Entry{Value: value}}
+			f := File{Key: key, Value: value}
 			if hasTTL {
 				f.Left = time.Second
 			}

@@ -37,9 +37,9 @@ func newTLSCluster() tlsCluster {
 	for _, name := range []string{"lb1", "lb2"} {
 		snap.Balancers = append(snap.Balancers, snapshot.Balancer{Name: name, Config: "f", Keys: []string{name}})
 		snap.Routes.Reports = append(snap.Routes.Reports,
-			route.Report{Header: reports.Header{Name: name, Config: "f"}, Limits: limits, Services: []string{"web"}})
+			route.Report{Name: name, Config: "f", Limits: limits, Services: []string{"web"}})
 		snap.HTTPS.Reports = append(snap.HTTPS.Reports,
-			https.Report{Header: reports.Header{Name: name, Config: "f"}, Sites: map[https.Name]https.Served{}})
+			https.Report{Name: name, Config: "f", Sites: map[https.Name]https.Served{}})
 	}
 	c := tlsCluster{snap, state, &snap.HTTPS.Reports[0], &snap.HTTPS.Reports[1]}
 	c.route(shop)
@@ -291,7 +291,7 @@ func TestSiteProblems(t *testing.T) {
 // Time alone changes a verdict that the judge has kept.
 func TestLossOfAllKeysIsAProblem(t *testing.T) {
 	served := https.Served{ID: "1", Redirects: true, Overdue: 4e9, Expires: 5e9}
-	report := https.Report{Header: reports.Header{Name: "lb1", Config: "f"}, Sites: map[https.Name]https.Served{shop: served}}
+	report := https.Report{Name: "lb1", Config: "f", Sites: map[https.Name]https.Served{shop: served}}
 	store := registry.New(registry.Options{})
 	if _, err := store.Put(registry.Key(reports.HTTPS.Key("/_lbsync", report.Header)), registry.PutOptions{Value: report.Text()}); err != nil {
 		t.Fatal(err)

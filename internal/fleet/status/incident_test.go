@@ -51,7 +51,7 @@ func killFirstHost(s *hoststate.Service) {
 
 func TestIncidents(t *testing.T) {
 	t.Parallel()
-	someFail := traffic.Service{Verdict: traffic.Degraded, Counts: traffic.Counts{Requests: 100, Failed: 30}}
+	someFail := traffic.Service{Verdict: traffic.Degraded, Requests: 100, Failed: 30}
 	for name, tt := range map[string]struct {
 		breakIt func(*farm)
 		want    []string // the beginnings of the lines

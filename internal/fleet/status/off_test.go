@@ -16,9 +16,11 @@ import (
 
 // machineOf takes traits such as "off revoked".
 func machineOf(role pki.Role, name, traits string) inventory.MachineState {
-	m := inventory.MachineState{Machine: inventory.Machine{Identity: pki.Identity{Role: role, Name: name}}, State: inventory.Offline}
-	m.IsForgotten = strings.Contains(traits, "forgotten")
-	m.IsAutoscaled = role == pki.Balancer && !strings.Contains(traits, "static")
+	m := inventory.MachineState{
+		Role: role, Name: name, State: inventory.Offline,
+		IsForgotten:  strings.Contains(traits, "forgotten"),
+		IsAutoscaled: role == pki.Balancer && !strings.Contains(traits, "static"),
+	}
 	if strings.Contains(traits, "revoked") {
 		m.State = inventory.Revoked
 	}

@@ -91,7 +91,7 @@ func newRouteList(v *snapshot.Routes) *routeList {
 
 // isFollowed reports whether some load balancer may send requests to the registry's target of a route.
 func (l *routeList) isFollowed(s RouteState) bool {
-	e := route.Entry{Route: route.Route{Name: s.Name, FromHost: s.FromHost}}
+	e := route.Entry{Name: s.Name, FromHost: s.FromHost}
 	return len(l.reports) == 0 || len(l.silent) > 0 || slices.ContainsFunc(l.reports, func(r route.Report) bool { return !r.Ignores(e) })
 }
 

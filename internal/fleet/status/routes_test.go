@@ -24,13 +24,13 @@ import (
 func balancer(name string, unhealthy ...string) route.Report {
 	limits := route.Limits{{Domains: []string{"*.test"}, Services: []string{"*"}}}
 	return route.Report{
-		Header: reports.Header{Name: name, Config: "h.cfg"}, Limits: limits, Services: []string{"blue", "green", "web"},
+		Name: name, Config: "h.cfg", Limits: limits, Services: []string{"blue", "green", "web"},
 		Unhealthy: unhealthy,
 	}
 }
 
 func with(r route.Report, serves string, reason route.Reason, detail string) route.Report {
-	r.Problems = []route.State{{Name: "a.test", Target: route.To(serves), Fault: route.Fault{Reason: reason, Detail: detail}}}
+	r.Problems = []route.State{{Name: "a.test", Target: route.To(serves), Reason: reason, Detail: detail}}
 	return r
 }
 
@@ -39,7 +39,7 @@ func view(routes string, all ...route.Report) *snapshot.Routes {
 	var files []snapshot.File
 	for line := range strings.SplitSeq(routes, ";") {
 		if name, target, found := strings.Cut(line, " "); found {
-			files = append(files, snapshot.File{Key: dirs.Routes + "/" + name, Entry: hoststate.Entry{Value: target}})
+			files = append(files, snapshot.File{Key: dirs.Routes + "/" + name, Value: target})
 		}
 	}
 	v := snapshot.NewRoutes(files, nil, nil)
@@ -57,7 +57,7 @@ func TestVerdicts(t *testing.T) {
 	public.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"blue"}}}
 	unsafe := with(balancer("lb1", "green"), "", route.UnsafeRule, "")
 	unsafe.Problems[0].Target = route.Target{First: "blue", Second: "green", Share: 90}
-	lacking := route.Report{Header: reports.Header{Name: "lb3", Config: "h.cfg"}, Limits: good.Limits, Loading: true}
+	lacking := route.Report{Name: "lb3", Config: "h.cfg", Limits: good.Limits, Loading: true}
 	starting := lacking
 	starting.Starting = true
 	silent.Silent = []reports.Member{{Name: "lb1", Config: "h.cfg"}, {Name: "missed", ID: "1"}}
@@ -260,7 +260,7 @@ func TestRetiredSideWithRequests(t *testing.T) {
 	if s := of(traffic.Answering, traffic.Service{Verdict: traffic.Answering, Hosts: failing}); s.Health != status.Degraded {
 		t.Errorf("a host that fails its requests: %+v", s.Problems)
 	}
-	s := of(traffic.Failing, traffic.Service{Verdict: traffic.Unclear, Counts: traffic.Counts{Requests: 60, Failed: 60}})
+	s := of(traffic.Failing, traffic.Service{Verdict: traffic.Unclear, Requests: 60, Failed: 60})
 	if strings.Contains(s.Problems[0].Action, "Roll back") {
 		t.Error(s.Problems[0].Action)
 	}

@@ -49,7 +49,7 @@ func RouteStates(v *snapshot.Routes) []RouteState {
 		all = append(all, stateOf(v, e, reported))
 	}
 	for name := range lost {
-		all = append(all, stateOf(v, route.Entry{Route: route.Route{Name: name}}, reported))
+		all = append(all, stateOf(v, route.Entry{Name: name}, reported))
 	}
 	slices.SortFunc(all, func(a, b RouteState) int { return cmp.Compare(a.Name, b.Name) })
 	return all

@@ -37,11 +37,11 @@ func TestRuleDifferences(t *testing.T) {
 			{Name: "vm5", Kind: cmp.Or(c.kind, "haproxy"), Rules: c.rules, Prefixes: []string{"/services/" + cmp.Or(c.service, "web")}},
 			{Name: "vm6", Kind: "haproxy", Rules: password, Prefixes: []string{"/services/web"}},
 		}
-		routes := &snapshot.Routes{Entries: route.Entries{{Route: route.Route{Name: "a.test", Target: route.Target{First: "web", Share: 100}}}}}
+		routes := &snapshot.Routes{Entries: route.Entries{{Name: "a.test", Target: route.Target{First: "web", Share: 100}}}}
 		for i, domain := range c.domains {
 			if domain != "" {
 				limits := route.Limits{{Domains: []string{domain}, Services: []string{"*"}}}
-				routes.Reports = append(routes.Reports, route.Report{Header: reports.Header{Name: balancers[i].Name}, Limits: limits})
+				routes.Reports = append(routes.Reports, route.Report{Name: balancers[i].Name, Limits: limits})
 			}
 		}
 		got := ""

@@ -35,7 +35,7 @@ func withTimeouts(value, balancers string, services ...string) (*snapshot.Snapsh
 			c.Machines = append(c.Machines, machineOf(pki.Balancer, r.Name, ""))
 		}
 		for j := 0; !strings.Contains(traits, "lacks") && j < len(services); j++ {
-			one := &snapshot.Service{Service: hoststate.Service{Prefix: "/" + services[j]}}
+			one := &snapshot.Service{Prefix: "/" + services[j]}
 			if strings.Contains(traits, "elsewhere") {
 				one.Prefix += "2"
 			}
@@ -49,7 +49,7 @@ func withTimeouts(value, balancers string, services ...string) (*snapshot.Snapsh
 
 func timeoutReport(name, traits string, services []string) setting.Report {
 	words := strings.Fields(traits)
-	r := setting.Report{Header: reports.Header{Name: name, Kind: "haproxy", Config: "f"}}
+	r := setting.Report{Name: name, Kind: "haproxy", Config: "f"}
 	state := setting.State{Value: strings.Trim(words[0], "?"), Source: setting.Source(words[1])}
 	for _, word := range words[2:] {
 		switch word {

@@ -44,7 +44,7 @@ func wantProblem(t *testing.T, name string, s *status.Status, health status.Heal
 }
 
 func onlineHost(service, address string) inventory.MachineState {
-	m := inventory.Machine{Identity: pki.Identity{Role: pki.Host, Name: "a", Services: []string{service}}, Address: address, Token: "t"}
+	m := inventory.Machine{Role: pki.Host, Name: "a", Services: []string{service}, Address: address, Token: "t"}
 	m.Sources = []netip.Addr{netip.MustParseAddr(address)}
 	m.Joined = time.Now().Add(-time.Minute)
 	return inventory.MachineState{Machine: m, State: inventory.Online}
@@ -107,8 +107,10 @@ func TestTroubles(t *testing.T) {
 
 func TestRevokedNodeThatRuns(t *testing.T) {
 	t.Parallel()
-	cluster := status.Cluster{Nodes: []status.Node{{Name: "a"}}}
-	cluster.Machines = []inventory.MachineState{machineOf(pki.Node, "a", "revoked")}
+	cluster := status.Cluster{
+		Nodes:    []status.Node{{Name: "a"}},
+		Machines: []inventory.MachineState{machineOf(pki.Node, "a", "revoked")},
+	}
 	wantProblem(t, "revoked", statusOfKeys(t, nil, cluster), status.Degraded, "Node a is revoked, but runs")
 	cluster.Machines = append(cluster.Machines, machineOf(pki.Node, "a", ""))
 	wantProblem(t, "its successor", statusOfKeys(t, nil, cluster), status.OK, "")

@@ -85,7 +85,7 @@ func with(lines, all []reports.Host, i int) []reports.Host {
 
 // UnreadableBalancer returns one whose report is invalid, or of a newer version.
 func UnreadableBalancer(name string) Balancer {
-	return Balancer{Report: reports.Report{Name: name}, blind: Verdict{Reason: Unreadable}}
+	return Balancer{Name: name, blind: Verdict{Reason: Unreadable}}
 }
 
 // Reports reports whether there is a usable report.

@@ -13,7 +13,7 @@ import (
 func TestOutliers(t *testing.T) {
 	t.Parallel()
 	host := func(symptom traffic.Symptom, failed, sent int64) traffic.Host {
-		return traffic.Host{Counts: traffic.Counts{Requests: sent, Failed: failed}, Failing: true, Outlier: symptom}
+		return traffic.Host{Requests: sent, Failed: failed, Failing: true, Outlier: symptom}
 	}
 	failing := host(traffic.Errors, 3, 4)
 	const by = "weight lowered by lb1 h.cfg"

@@ -130,7 +130,7 @@ func (all Entries) Delete(e Entry) Entries {
 
 // Find returns the entry that counts for a name.
 func (all Entries) Find(name Name) (Entry, bool) {
-	i, _ := slices.BinarySearchFunc(all, Entry{Route: Route{Name: name}}, compareEntries)
+	i, _ := slices.BinarySearchFunc(all, Entry{Name: name}, compareEntries)
 	if i == len(all) || all[i].Name != name {
 		return Entry{}, false
 	}

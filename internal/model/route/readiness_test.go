@@ -2,8 +2,6 @@ package route
 
 import (
 	"testing"
-
-	"rollcall/internal/model/reports"
 )
 
 func TestBusySideKeepsTheLargerShare(t *testing.T) {
@@ -32,7 +30,7 @@ func TestBusySideKeepsTheLargerShare(t *testing.T) {
 
 // Released commands take an unknown readiness for an outage.
 func TestBusyInReports(t *testing.T) {
-	r := Report{Header: reports.Header{Name: "lb"}, Services: []string{"web"}}
+	r := Report{Name: "lb", Services: []string{"web"}}
 	r.SetReadiness(map[string]Readiness{"web": Busy})
 	got, err := ParseReport(r.Text())
 	if err != nil || got.ReadinessOf("web") != Busy || got.Readiness["web"] != FailsOpen {

@@ -16,9 +16,9 @@ import (
 func fleetOf(services, hosts int, requests int64, verdict Verdict) Summary {
 	s := Summary{Name: "lb1", Config: "/etc/haproxy/pools.cfg", Services: map[string]Service{}}
 	for i := range services {
-		one := Service{Verdict: verdict, Counts: Counts{Requests: requests * int64(hosts)}, Seconds: 60, Hosts: map[netip.AddrPort]Host{}}
+		one := Service{Verdict: verdict, Requests: requests * int64(hosts), Seconds: 60, Hosts: map[netip.AddrPort]Host{}}
 		for j := range hosts {
-			one.Hosts[netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i), byte(j >> 8), byte(j)}), 8080)] = Host{Counts: Counts{Requests: requests}}
+			one.Hosts[netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i), byte(j >> 8), byte(j)}), 8080)] = Host{Requests: requests}
 		}
 		s.Services[fmt.Sprint("service-", i)] = one
 	}

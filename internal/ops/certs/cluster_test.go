@@ -66,7 +66,7 @@ func inCluster(t *testing.T, name string, test func(*cluster)) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			direct, transport := nodetest.InMemory(t)
-			c := &cluster{T: t, Source: snapshot.Source{Client: direct, Reports: root}, transport: transport}
+			c := &cluster{T: t, Client: direct, Reports: root, transport: transport}
 			c.join("lb1", true)
 			c.report(https.Served{})
 			test(c)
@@ -94,7 +94,7 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	case question != "":
 		target, _ := route.ParseTarget(nodetest.Get(c.T, c.Client, name.Key()))
 		answer := route.Report{
-			Header:   reports.Header{Name: "lb1", Kind: "haproxy", Config: "/lb.cfg", Member: "lb1"},
+			Name: "lb1", Kind: "haproxy", Config: "/lb.cfg", Member: "lb1",
 			Services: []string{"blue", "green"},
 		}
 		answer.Limits = route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}}
@@ -126,7 +126,7 @@ func (c *cluster) join(name string, knowsHTTPS bool) {
 
 func (c *cluster) report(served https.Served, lines ...string) {
 	r := https.Report{
-		Header: reports.Header{Name: "lb1", Config: "/lb.cfg", Member: "lb1"}, Lines: lines,
+		Name: "lb1", Config: "/lb.cfg", Member: "lb1", Lines: lines,
 		Sites: map[https.Name]https.Served{shop: served},
 	}
 	c.set(reports.HTTPS.Key(root, r.Header), r.Text())
@@ -174,7 +174,7 @@ func (c *cluster) run(line string, code int, text string) string {
 	c.check(err)
 	defer observed.Close()
 	var out strings.Builder
-	o := certs.Operator{Session: ops.Session{Source: snapshot.Source{Client: observed, Reports: root}, Progress: &out}}
+	o := certs.Operator{Client: observed, Reports: root, Progress: &out}
 	o.Done = func(change certs.Change) error {
 		out.WriteString(change.String() + "\n")
 		return nil

@@ -52,7 +52,7 @@ type plan struct {
 }
 
 func newPlan(action string) *plan {
-	return &plan{Change: Change{Action: action, Names: []https.Name{}}}
+	return &plan{Action: action, Names: []https.Name{}}
 }
 
 func (p *plan) set(key, value string) { p.edits = append(p.edits, edit{key, value}) }

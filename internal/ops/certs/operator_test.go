@@ -26,7 +26,7 @@ func TestEnable(t *testing.T) {
 		}
 	})
 	inCluster(t, "an exemption from before ends no wait", func(c *cluster) {
-		exempt := https.Report{Header: reports.Header{Name: "lb1", Config: "/lb.cfg", Member: "lb1"}, IsExempt: true, AwaitsOptIn: true}
+		exempt := https.Report{Name: "lb1", Config: "/lb.cfg", Member: "lb1", IsExempt: true, AwaitsOptIn: true}
 		c.set(reports.HTTPS.Key(root, exempt.Header), exempt.Text())
 		time.AfterFunc(10*time.Second, func() { c.report(https.Served{}) })
 		c.run("enable --wait "+caURL, 0, "lb1: is ready")

@@ -102,7 +102,7 @@ func explain(goals []goal, unmet []wait.Answer) (reasons string, details []strin
 func (v view) tallyOfBalancers() (tally wait.Tally, achieved []string) {
 	var lines []string
 	for _, b := range v.balancers() {
-		a := wait.Answer{Identity: wait.Identity{Name: b.Name}, Outcome: wait.Met, Text: b.Error}
+		a := wait.Answer{Name: b.Name, Outcome: wait.Met, Text: b.Error}
 		switch {
 		case b.IsExempt:
 			achieved = append(achieved, b.notes()...)

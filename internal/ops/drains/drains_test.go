@@ -15,7 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/wait"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
@@ -90,7 +89,7 @@ func startBalancer(t *testing.T, adjust func(*reports.Report), nodes ...*client.
 
 func operator(c *client.Client, name string) *drains.Operator {
 	return &drains.Operator{
-		Source: snapshot.Source{Client: c, Reports: dirs.Reports}, Name: name, Progress: io.Discard,
+		Client: c, Reports: dirs.Reports, Name: name, Progress: io.Discard,
 		Done: func(drains.Result) error { return nil },
 	}
 }

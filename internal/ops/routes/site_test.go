@@ -42,11 +42,11 @@ var (
 )
 
 func newBalancer(digit string) balancer {
-	return balancer{Report: route.Report{
-		Header:   reports.Header{Name: "lb" + digit, Kind: "haproxy", Config: "/lb.cfg", Member: "0000000" + digit},
+	return balancer{
+		Name: "lb" + digit, Kind: "haproxy", Config: "/lb.cfg", Member: "0000000" + digit,
 		Services: []string{"blue", "green"},
 		Limits:   route.Limits{{Domains: []string{"*"}, Services: []string{"*"}, FromHosts: true}},
-	}}
+	}
 }
 
 // allowing has one rule, without from_hosts.
@@ -253,7 +253,7 @@ type command struct {
 // start runs "set NAME TARGET" or "rm NAME", with --wait or --force, until it ends or waits.
 func (s *site) start(line string) *command {
 	c := &command{site: s, done: make(chan struct{})}
-	o := routes.Operator{Session: ops.Session{Source: s.Source, Progress: &c.output}, Done: func(change routes.Change) error {
+	o := routes.Operator{Source: s.Source, Progress: &c.output, Done: func(change routes.Change) error {
 		c.output.WriteString(change.String() + "\n")
 		return nil
 	}}

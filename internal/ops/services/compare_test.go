@@ -6,7 +6,6 @@ import (
 
 	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/model/setting"
-	"rollcall/internal/ops"
 )
 
 func TestSwitchWithImportedBackend(t *testing.T) {
@@ -34,7 +33,7 @@ func TestSwitchWithImportedBackend(t *testing.T) {
 		var out strings.Builder
 		v := &snapshot.Settings{}
 		v.Reports = []setting.Report{{Groups: groups}}
-		Operator{Session: ops.Session{Progress: &out}}.warnOfSwitch(v, c.sw)
+		Operator{Progress: &out}.warnOfSwitch(v, c.sw)
 		if got := out.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

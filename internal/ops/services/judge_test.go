@@ -42,7 +42,7 @@ func TestJudge(t *testing.T) {
 		"stopped":            {setting.Report{Stopped: true}, follows, "cookie", "met: is stopped"},
 		"stopped, behind":    {setting.Report{Stopped: true}, follows, "none", "pending"},
 		"unverified":         {setting.Report{Unverified: true}, follows, "cookie", "unverifiable"},
-		"feed":               {setting.Report{Header: reports.Header{Kind: reports.KindFeed}}, follows, "cookie", "met: offers"},
+		"feed":               {setting.Report{Kind: reports.KindFeed}, follows, "cookie", "met: offers"},
 	} {
 		if c.answer != nil {
 			c.report.Answers = map[string]setting.Answer{"q": *c.answer}
@@ -64,7 +64,7 @@ func TestEachEditIsNamedOnce(t *testing.T) {
 	}}}
 	var roll reports.Roll[setting.Report]
 	for _, name := range []string{"a", "b"} {
-		roll.Reports = append(roll.Reports, setting.Report{Header: reports.Header{Name: name, Config: "f"}, Answers: answers})
+		roll.Reports = append(roll.Reports, setting.Report{Name: name, Config: "f", Answers: answers})
 	}
 	_, lines := explain(wait.NewTally(roll, func(r setting.Report) wait.Answer { return judge(r, "q", wanted) }).Answers)
 	const want = "a f, b f: does not follow response-timeout 5m, idle-timeout 8h: add x\na f, b f: does not follow sticky cookie: add y"

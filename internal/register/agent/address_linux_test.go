@@ -101,7 +101,7 @@ func TestRequestsComeFromTheStableAddress(t *testing.T) {
 func TestEntryStaysWhenItsAddressIsDeprecated(t *testing.T) {
 	t.Parallel()
 	isolate(t, addTemporary, "ip addr change "+stableIP+"/64 dev eth0 nodad mngtmpaddr preferred_lft 0")
-	s := Service{Settings: Settings{Endpoints: []string{"[2001:db8:1::1]:4001"}}, entry: entry{ip: netip.MustParseAddr(stableIP)}}
+	s := Service{Endpoints: []string{"[2001:db8:1::1]:4001"}, entry: entry{ip: netip.MustParseAddr(stableIP)}}
 	if s.hasMoved(t.Context()) {
 		t.Error("the host has moved")
 	}

@@ -143,7 +143,7 @@ func TestCheckAtEntry(t *testing.T) {
 			}
 		})
 		for _, target := range []string{"tcp://127.0.0.1:" + port, "http://127.0.0.1:" + port + "/up?all"} {
-			s := Service{Settings: Settings{Check: Check{Target: target, AtEntry: true}}, entry: entry{value: "127.0.0.2:" + port}}
+			s := Service{Check: Check{Target: target, AtEntry: true}, entry: entry{value: "127.0.0.2:" + port}}
 			try, err := s.probe()
 			if err != nil {
 				t.Fatal(err)

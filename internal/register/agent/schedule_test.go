@@ -49,7 +49,7 @@ func playChecks(ctx context.Context, c Check, periods []period) (changes string,
 		}
 		return played(ctx)
 	}
-	s := Service{Settings: Settings{Check: c}, host: &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}}}
+	s := Service{Check: c, host: &Host{Log: slog.New(slog.DiscardHandler), Faults: &faults.Set{}}}
 	s.repeat(ctx, try, status{}, newQuestions(freshPasses), func(next status) { changes += fmt.Sprint(next.state, " ", time.Since(began), ", ") })
 	return strings.TrimSuffix(changes, ", "), count.Load()
 }

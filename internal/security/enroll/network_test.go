@@ -39,7 +39,7 @@ func TestNetworkKeepsOrderOfZones(t *testing.T) {
 
 // A host loses the right to an address when it has moved within that network.
 func TestSources(t *testing.T) {
-	m := inventory.Machine{Identity: pki.Identity{Role: pki.Host}}
+	m := inventory.Machine{Role: pki.Host}
 	seen := globalIPs([]string{"10.0.0.4", "203.0.113.4", "10.0.0.5"})
 	for _, ip := range seen {
 		noteSource(&m, ip)

@@ -36,7 +36,7 @@ func (a Admin) RevokeMachine(ctx context.Context, name string) ([]inventory.Mach
 	}
 	found := slices.DeleteFunc(all, func(m inventory.MachineState) bool { return m.Name != name || !slices.Contains(roles, m.Role) })
 	if len(found) == 0 && len(roles) == 1 {
-		found = []inventory.MachineState{{Machine: inventory.Machine{Identity: pki.Identity{Role: roles[0], Name: name}}}}
+		found = []inventory.MachineState{{Role: roles[0], Name: name}}
 	}
 	if err := a.checkStopped(ctx, found); err != nil {
 		return nil, err

@@ -82,7 +82,7 @@ func (s *Service) noteReplaced(id pki.Identity, from netip.Addr) {
 	if revoked.ReplacedUntil.IsZero() {
 		return
 	}
-	r := troubleRecord{Trouble: inventory.Trouble{Kind: inventory.Replaced, Role: id.Role, Name: id.Name, Address: from.String()}}
+	r := troubleRecord{Kind: inventory.Replaced, Role: id.Role, Name: id.Name, Address: from.String()}
 	_ = s.ledger.put(r.key(), r.value(), replacedTTL) // The machine retries.
 }
 

@@ -18,7 +18,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rollcall/internal/fleet/snapshot"
 	"rollcall/internal/fleet/status"
 	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/drain"
@@ -134,7 +133,7 @@ func newYear(t *testing.T) *year {
 	y.api = httpapi.New(y.store, httpapi.Options{Access: control})
 	y.inside = httpapi.New(y.store, httpapi.Options{})
 	y.operator = &drains.Operator{
-		Source: snapshot.Source{Client: y.client(y), Reports: dirs.Reports}, Name: "anna", Progress: io.Discard,
+		Client: y.client(y), Reports: dirs.Reports, Name: "anna", Progress: io.Discard,
 		Done: func(drains.Result) error { return nil },
 	}
 	for _, service := range []string{"web", "api"} {

@@ -48,7 +48,7 @@ func TestRemovalFreesBytesAndLaterKeys(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go b.Run(ctx)
-		a := Account{Name: "a", Budget: Budget{Bytes: 10_200, Keys: 15}}
+		a := Account{Name: "a", Bytes: 10_200, Keys: 15}
 		if n := b.fill("/d/a", 1000, a); n != 10 {
 			t.Errorf("%d keys fit the bytes", n)
 		}
@@ -74,7 +74,7 @@ func TestNewAccountsCannotFillStore(t *testing.T) {
 	t.Parallel()
 	for _, limits := range []registry.Limits{{Bytes: 4 << 20}, {Entries: 4000}} {
 		store := newBook(limits).store
-		runaway := Account{Name: "runaway", Budget: Budget{Bytes: 1 << 30, Keys: 1 << 20}}
+		runaway := Account{Name: "runaway", Bytes: 1 << 30, Keys: 1 << 20}
 		group := Account{Name: "group", Budget: runaway.Budget, NeverShrinks: true}
 		var b *Book
 		for node := range 3 {
@@ -96,10 +96,10 @@ func TestNewAccountsCannotFillStore(t *testing.T) {
 func TestGroupBoundsItsMembers(t *testing.T) {
 	t.Parallel()
 	b := newBook(registry.Limits{})
-	group := Account{Name: "group", Budget: Budget{Bytes: 1 << 20, Keys: 26}}
+	group := Account{Name: "group", Bytes: 1 << 20, Keys: 26}
 	total := 0
 	for i := range 5 {
-		total += b.fill(fmt.Sprintf("/d/%d-", i), 1, Account{Name: strconv.Itoa(i), Budget: Budget{Bytes: 1 << 20, Keys: 10}}, group)
+		total += b.fill(fmt.Sprintf("/d/%d-", i), 1, Account{Name: strconv.Itoa(i), Bytes: 1 << 20, Keys: 10}, group)
 	}
 	if total != 25 {
 		t.Errorf("%d keys", total)
@@ -111,7 +111,7 @@ func TestFailedWritesGainNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBook(registry.Limits{})
-		a := Account{Name: "a", Budget: Budget{Bytes: 10_200, Keys: 100}}
+		a := Account{Name: "a", Bytes: 10_200, Keys: 100}
 		n := 0
 		for ; b.put(fmt.Sprint("/d/", n), 1000, a); n++ {
 			_ = b.Charge(registry.Key(fmt.Sprint("/d/", n)), "", a) // It is never refused.

@@ -113,7 +113,7 @@ func (c *cluster) enable(url string, names ...https.Name) {
 }
 
 func (c *cluster) report(balancer string, s https.Served, names ...https.Name) {
-	r := https.Report{Header: reports.Header{Name: balancer}, Thumbprint: c.account().Thumbprint(), Sites: map[https.Name]https.Served{}}
+	r := https.Report{Name: balancer, Thumbprint: c.account().Thumbprint(), Sites: map[https.Name]https.Served{}}
 	for _, name := range names {
 		r.Sites[name] = s
 	}

@@ -248,7 +248,7 @@ func TestStagingReplacesNoTrustedCertificate(t *testing.T) {
 func TestAnotherCAEndsTheBackOff(t *testing.T) {
 	simulate(t, 3, func(c *cluster, ca *fakeCA) {
 		ca.validate = func(context.Context, https.Name) error {
-			return caError{Problem: acme.Problem{Type: acme.ProblemTypeDNS, Detail: "NXDOMAIN"}}
+			return caError{Type: acme.ProblemTypeDNS, Detail: "NXDOMAIN"}
 		}
 		c.enable(testCA, shop)
 		c.startAll(ca)
@@ -270,7 +270,7 @@ func TestRequestedRenewalWhilePort80IsClosed(t *testing.T) {
 				if since := time.Since(closes); since < 0 || since > closedFor {
 					return nil
 				}
-				return caError{Problem: acme.Problem{Type: acme.ProblemTypeConnection, Detail: "Connection refused"}, isValidation: true}
+				return caError{Type: acme.ProblemTypeConnection, Detail: "Connection refused", isValidation: true}
 			}
 			c.enable(testCA, shop)
 			c.startAll(ca)

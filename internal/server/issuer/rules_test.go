@@ -193,7 +193,7 @@ func TestLoadBalancers(t *testing.T) {
 			case "added":
 				site.IsAdded = true
 			case "feed":
-				v.routes.Reports = []route.Report{{Header: reports.Header{Kind: reports.KindFeed}}}
+				v.routes.Reports = []route.Report{{Kind: reports.KindFeed}}
 			case "limited":
 				site.Routes = []route.Route{{Name: route.Name(shop), Target: route.To("web")}}
 				v.routes.Reports = []route.Report{{Limits: route.Limits{{Domains: []string{"other.test"}}}}}

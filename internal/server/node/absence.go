@@ -130,7 +130,7 @@ func (n *Node) silentBalancers() int {
 	for _, r := range n.currentReporters() {
 		if r != nil && !seen[[3]string{r.Name, r.Config, r.member}] {
 			seen[[3]string{r.Name, r.Config, r.member}] = true
-			reporting = append(reporting, hoststate.Balancer{Report: reports.Report{Name: r.Name, Config: r.Config, Member: r.member}})
+			reporting = append(reporting, hoststate.Balancer{Name: r.Name, Config: r.Config, Member: r.member})
 		}
 	}
 	return len(roster.Silent(reporting))

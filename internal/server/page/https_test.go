@@ -19,7 +19,7 @@ import (
 func setSites(t *testing.T, store *registry.Store, n int) {
 	t.Helper()
 	ca := httpstest.NewCA("CA")
-	served := https.Report{Header: reports.Header{Name: "lb1"}, Sites: map[https.Name]https.Served{}}
+	served := https.Report{Name: "lb1", Sites: map[https.Name]https.Served{}}
 	for i := range n {
 		name := https.Name(fmt.Sprint("r", i, ".test"))
 		c := ca.Issue(time.Now(), time.Now().AddDate(1, 0, 0), string(name)).Stored(https.Origin{IsUploaded: true})

@@ -32,7 +32,7 @@ func TestOnlyCompleteCommandsAreCopied(t *testing.T) {
 
 func TestProblemsHaveOwnIDs(t *testing.T) {
 	t.Parallel()
-	incidents := []status.Incident{{Problem: status.Problem{Text: "lb-1 is silent"}}, {Problem: status.Problem{Text: "lb-2 is silent"}}}
+	incidents := []status.Incident{{Text: "lb-1 is silent"}, {Text: "lb-2 is silent"}}
 	shown := newProblems(incidents).Shown
 	if shown[0].ID == shown[1].ID {
 		t.Error("both have the id", shown[0].ID)

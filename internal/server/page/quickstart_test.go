@@ -58,8 +58,8 @@ func quickStart(t *testing.T, secret ...registry.Key) (*page.Page, *registry.Sto
 		routes.Services = []string{"web"}
 		set(t, store, reports.Routes.Key("/_lbsync", routes.Header), routes.Text(), 0)
 		served := https.Report{
-			Header: reports.Header{Name: name, Config: routes.Config},
-			Sites:  map[https.Name]https.Served{site: {ID: cert.ID()}},
+			Name: name, Config: routes.Config,
+			Sites: map[https.Name]https.Served{site: {ID: cert.ID()}},
 		}
 		set(t, store, reports.HTTPS.Key("/_lbsync", served.Header), served.Text(), 0)
 		summary := traffic.Summary{Name: name, Config: routes.Config, Services: map[string]traffic.Service{"web": counted}}
@@ -85,7 +85,7 @@ func serveUI(t *testing.T, node string) string {
 // Details are left out until they tell something.
 func TestDetailsAppear(t *testing.T) {
 	t.Parallel()
-	own := setting.Report{Header: reports.Header{Name: "vm7", Kind: "haproxy", Config: "/etc/haproxy.cfg"}}
+	own := setting.Report{Name: "vm7", Kind: "haproxy", Config: "/etc/haproxy.cfg"}
 	own.Groups = []setting.Group{{Services: []string{"web"}, States: setting.States{
 		setting.Sticky:   {Value: setting.None, Source: setting.FromBalancer, Ignored: setting.Cookie},
 		setting.Balance:  {Value: setting.SourceIP, Source: setting.FromYAML},

@@ -21,7 +21,7 @@ import (
 func routeReport(name string, unhealthy ...string) route.Report {
 	limits := route.Limits{{Domains: []string{"*"}, Services: []string{"*"}}, {Domains: []string{"*.example.com"}, Services: []string{"*"}, FromHosts: true}}
 	return route.Report{
-		Header: reports.Header{Name: name, Config: "/etc/haproxy.cfg"}, Limits: limits, Services: []string{"mail", "x"},
+		Name: name, Config: "/etc/haproxy.cfg", Limits: limits, Services: []string{"mail", "x"},
 		Unhealthy: unhealthy,
 	}
 }
@@ -52,7 +52,7 @@ func TestRoutesInBrowser(t *testing.T) {
 
 	const script = `<img src=x onerror=alert(1)>`
 	down := routeReport("lb2", "mail")
-	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Fault: route.Fault{Reason: route.NotInRegistry}}}
+	down.Problems = []route.State{{Name: script + "\n\ndata: x", Target: route.To("x"), Reason: route.NotInRegistry}}
 	nodetest.Set(t, c, reports.Routes.Key("/_lbsync", down.Header), down.Text())
 	nodetest.Set(t, c, dirs.Routes+"/"+script, "x")
 	b.sees("Requests to mail.example.com fail on lb2", "mail.example.com from a host outage",
@@ -129,7 +129,7 @@ func TestSecretRoutes(t *testing.T) {
 		page := func(secret ...registry.Key) string {
 			p, store := routedPage(secret...)
 			r := routeReport("lb1", "x")
-			r.Problems = []route.State{{Name: "lost.test", Target: route.To("mail"), Fault: route.Fault{Reason: route.NotInRegistry}}}
+			r.Problems = []route.State{{Name: "lost.test", Target: route.To("mail"), Reason: route.NotInRegistry}}
 			for key, value := range map[string]string{
 				reports.Routes.Key("/_lbsync", r.Header): r.Text(), "/_routes/a.test": "x", "/_routes/from_hosts/host.test": "mail",
 				"/creds/db": "10.0.9.9:80", "/_lbsync/creds/lb1": report(t, "lb1", "/creds"),

@@ -172,7 +172,7 @@ func (s *stageService) counted(balancer string, requests float64) traffic.Servic
 	for _, h := range s.hosts {
 		switch {
 		case h.isOutlier:
-			outlier := traffic.Host{Counts: traffic.Counts{Requests: 12, Failed: 9}, Failing: true, Outlier: traffic.Errors}
+			outlier := traffic.Host{Requests: 12, Failed: 9, Failing: true, Outlier: traffic.Errors}
 			all.Hosts[netip.MustParseAddrPort(h.addr)] = outlier
 		case h.isServedBy(balancer):
 			serving = append(serving, h)

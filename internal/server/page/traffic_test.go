@@ -74,12 +74,12 @@ func TestFirstLineRestsOnCounters(t *testing.T) {
 func TestFiguresOfServicesAndHosts(t *testing.T) {
 	t.Parallel()
 	fe1, fe2 := netip.MustParseAddrPort("10.0.1.1:80"), netip.MustParseAddrPort("10.0.1.2:80")
-	web := traffic.Service{Verdict: traffic.Answering, Counts: traffic.Counts{Requests: 660, Failed: 6}, Seconds: 60, Hosts: map[netip.AddrPort]traffic.Host{
+	web := traffic.Service{Verdict: traffic.Answering, Requests: 660, Failed: 6, Seconds: 60, Hosts: map[netip.AddrPort]traffic.Host{
 		fe1: {Counts: traffic.Counts{Requests: 600}}, fe2: {Counts: traffic.Counts{Requests: 60, Failed: 6}, Check: "Layer7 <b>timeout"},
 	}}
-	many := traffic.Service{Verdict: traffic.Answering, Counts: traffic.Counts{Requests: 60000}, Seconds: 60, Hosts: map[netip.AddrPort]traffic.Host{}}
+	many := traffic.Service{Verdict: traffic.Answering, Requests: 60000, Seconds: 60, Hosts: map[netip.AddrPort]traffic.Host{}}
 	for i := range 1000 {
-		many.Hosts[netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(1+i))] = traffic.Host{Counts: traffic.Counts{Requests: 60}}
+		many.Hosts[netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(1+i))] = traffic.Host{Requests: 60}
 	}
 	p := twins(t, map[string]traffic.Service{"web": web}, map[string]traffic.Service{"web": web})
 	got := textOf(get(t, p, "/ui").Body.String())

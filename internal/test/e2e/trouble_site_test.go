@@ -101,7 +101,7 @@ func newTroubleSite(t *testing.T, o troubleOptions) *troubleSite {
 	s.awaitReport(t, "up", s.hosts...)
 	s.worker = workerOf(s.balancer)
 	s.settings = &settingsLane{
-		cookieJudge:  cookieJudge{service: s.Services[0]},
+		service:      s.Services[0],
 		command:      func(args ...string) (int, string) { return outcome(s.Command(t.Context(), args...)) },
 		patience:     troublePatience,
 		rand:         rand.New(rand.NewPCG(runSeed(t), 0)),

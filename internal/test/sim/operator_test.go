@@ -15,7 +15,6 @@ import (
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/route"
 	"rollcall/internal/model/setting"
-	"rollcall/internal/ops"
 	"rollcall/internal/ops/certs"
 	"rollcall/internal/ops/drains"
 	"rollcall/internal/ops/routes"
@@ -62,8 +61,8 @@ func removePreview() command {
 
 func router(from snapshot.Source, wait time.Duration) routes.Operator {
 	return routes.Operator{
-		Session: ops.Session{Source: from, Wait: wait, Progress: io.Discard},
-		Done:    func(routes.Change) error { return nil },
+		Source: from, Wait: wait, Progress: io.Discard,
+		Done: func(routes.Change) error { return nil },
 	}
 }
 
@@ -115,8 +114,8 @@ func unsetBalance() command {
 
 func tuner(from snapshot.Source, wait time.Duration) serviceops.Operator {
 	return serviceops.Operator{
-		Session: ops.Session{Source: from, Wait: wait, Progress: io.Discard},
-		Done:    func(serviceops.Change) error { return nil },
+		Source: from, Wait: wait, Progress: io.Discard,
+		Done: func(serviceops.Change) error { return nil },
 	}
 }
 
@@ -129,7 +128,7 @@ func uploadCertificate() command {
 	return command{
 		"certificate " + shop, pair.Cert.SerialNumber.String(), "https set CHAIN KEY",
 		func(ctx context.Context, from snapshot.Source, wait time.Duration) error {
-			o := certs.Operator{Session: ops.Session{Source: from, Wait: wait, Progress: io.Discard}, Done: func(certs.Change) error { return nil }}
+			o := certs.Operator{Source: from, Wait: wait, Progress: io.Discard, Done: func(certs.Change) error { return nil }}
 			return o.Set(ctx, upload, roots, false)
 		},
 	}

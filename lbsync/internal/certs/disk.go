@@ -84,7 +84,7 @@ func (d Dir) parse(name https.Name, text []byte) (*file, error) {
 	if !https.Covers(chain[0], name) {
 		return nil, fmt.Errorf("the certificate is not for %s", name)
 	}
-	f := &file{File: File{Name: name, Path: d.File(name), PEM: text, Chain: chain}, id: https.IDOf(chain)}
+	f := &file{Name: name, Path: d.File(name), PEM: text, Chain: chain, id: https.IDOf(chain)}
 	f.validity = https.ValidityOf(chain, nil)
 	return f, nil
 }

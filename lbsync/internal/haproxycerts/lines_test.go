@@ -243,7 +243,7 @@ func TestReviewOfRules(t *testing.T) {
 	} {
 		file := &haproxyconf.File{Text: strings.Replace(r.read("frontend.cfg"), "# use_backend api", c.rule+" #", 1)}
 		config := haproxyroutes.NewConfig(haproxyconf.Parse(file).Sections, r.dir+"/routes.map")
-		if got := config.Review(route.Table{{Route: route.Route{Name: c.name, Target: to}, To: to}})[c.name]; got.Reason != c.want {
+		if got := config.Review(route.Table{{Name: c.name, Target: to, To: to}})[c.name]; got.Reason != c.want {
 			t.Errorf("%s with %q: %+v, want %q", c.name, c.rule, got, c.want)
 		}
 	}

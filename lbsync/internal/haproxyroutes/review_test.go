@@ -53,7 +53,7 @@ func ruleFor(t *testing.T, name, target string) route.Rule {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return route.Rule{Route: route.Route{Name: route.Name(name), Target: to}, To: to}
+	return route.Rule{Name: route.Name(name), Target: to, To: to}
 }
 
 func (s site) review(t *testing.T) route.Fault {

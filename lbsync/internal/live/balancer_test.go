@@ -99,7 +99,7 @@ func TestScopeOfASync(t *testing.T) {
 		"a change of health":  {func(t *testing.T, f *fake, _ *Goal) { t.Helper(); f.unhealthy = true; f.Watch(t.Context()) }, nil},
 		"time for drift":      {func(*testing.T, *fake, *Goal) { time.Sleep(5 * time.Second) }, nil},
 		"another service":     {func(_ *testing.T, f *fake, _ *Goal) { f.SetServices(f.services) }, nil},
-		"an incomplete view":  {answered(Observation{State: Current, Dynamic: true, Evidence: Evidence{IncompleteReason: "reloading"}}), nil},
+		"an incomplete view":  {answered(Observation{State: Current, Dynamic: true, IncompleteReason: "reloading"}), nil},
 		"an error":            {answered(Observation{Err: errBroken}), nil},
 		"a pending reload":    {answered(Observation{State: NeedsReload, Dynamic: true}), nil},
 		"no dynamic balancer": {answered(Observation{State: Current}), nil},
@@ -158,7 +158,7 @@ func TestPollsAreRareWithManyServers(t *testing.T) {
 func TestIncompletePollsAreRepeatedSoon(t *testing.T) {
 	f := newFake(t)
 	poll := func(reason string) time.Duration {
-		f.answer = &Observation{State: Current, Evidence: Evidence{IncompleteReason: reason}}
+		f.answer = &Observation{State: Current, IncompleteReason: reason}
 		f.sync(t, goalOf(up(1), nil))
 		return f.Pause(time.Now())
 	}

@@ -40,7 +40,7 @@ func (d driver) Sync(_ context.Context, goal Goal, only []string) Observation {
 	if d.only = only; d.answer != nil {
 		return *d.answer
 	}
-	seen := Observation{State: Current, Dynamic: true, Evidence: Evidence{Servers: []serving.Server{}, Partial: only != nil}}
+	seen := Observation{State: Current, Dynamic: true, Servers: []serving.Server{}, Partial: only != nil}
 	for _, p := range goal.Pools {
 		for _, s := range p.Servers {
 			seen.Servers = append(seen.Servers, serving.Server{Backend: p.Name, Addr: s.Addr, State: s.State, Sessions: d.sessions})

@@ -92,11 +92,11 @@ func TestIncompleteView(t *testing.T) {
 		seen            Observation
 		complete, stale bool
 	}{
-		{"without a socket", Observation{State: Unverified, Evidence: Evidence{IncompleteReason: "no socket"}}, false, true},
-		{"with all servers", Observation{State: Current, Evidence: Evidence{Servers: servers}}, true, false},
-		{"with a silent old worker", Observation{State: Current, Evidence: Evidence{Servers: servers, IncompleteReason: "no answer"}}, false, false},
+		{"without a socket", Observation{State: Unverified, IncompleteReason: "no socket"}, false, true},
+		{"with all servers", Observation{State: Current, Servers: servers}, true, false},
+		{"with a silent old worker", Observation{State: Current, Servers: servers, IncompleteReason: "no answer"}, false, false},
 		{"after an error", Observation{Err: errBroken}, false, true},
-		{"another file is served", Observation{State: NeedsReload, Reason: "serves a, not b", Evidence: Evidence{RunsFile: true}}, false, true},
+		{"another file is served", Observation{State: NeedsReload, Reason: "serves a, not b", RunsFile: true}, false, true},
 	} {
 		f.answer = &tt.seen
 		f.sync(t, goal)

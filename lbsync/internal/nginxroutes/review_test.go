@@ -27,7 +27,7 @@ func review(t *testing.T, http string, name route.Name, target string) route.Fau
 	if err != nil || badTarget != nil {
 		t.Fatal(err, badTarget)
 	}
-	table := route.Table{{Route: route.Route{Name: name, Target: to}, To: to}}
+	table := route.Table{{Name: name, Target: to, To: to}}
 	return nginxroutes.Review(c.Main, table, map[string]string{"web": "Web", "green": "green"})[name]
 }
 

@@ -17,7 +17,7 @@ func (p *routePlan) withAsked(table route.Table) route.Table {
 	for _, name := range p.from.Questions {
 		at, found := slices.BinarySearchFunc(table, name, func(r route.Rule, name route.Name) int { return cmp.Compare(r.Name, name) })
 		if !found {
-			table = slices.Insert(slices.Clone(table), at, route.Rule{Route: route.Route{Name: name}})
+			table = slices.Insert(slices.Clone(table), at, route.Rule{Name: name})
 		}
 	}
 	return table

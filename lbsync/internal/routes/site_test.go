@@ -108,7 +108,7 @@ func (s *site) newOptions() routes.Options {
 	s.must(err)
 	expected := func() ([]string, bool) { return slices.Clone(s.directories), s.isUnlisted }
 	o := routes.Options{Routes: s.follower.Routes, Expected: expected, Delays: timing.Delays{}.WithDefaults()}
-	o.Report = route.Report{Header: reports.Header{Name: "lb1"}, Limits: limits}
+	o.Report = route.Report{Name: "lb1", Limits: limits}
 	s.tookEffect = make(chan struct{}, 1)
 	o.TookEffect = s.tookEffect
 	o.IsLoaded = func() bool { return !s.isLoading }

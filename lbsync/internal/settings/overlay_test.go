@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"rollcall/internal/model/reports"
 	"rollcall/internal/model/setting"
 	"rollcall/lbsync/config"
 )
@@ -113,7 +112,7 @@ func TestReportFitsIntoARequest(t *testing.T) {
 		from.Values.Set(Place{fmt.Sprint("s", n), setting.HTTPCheck}, fmt.Sprint("/", n))
 	}
 	plan := newWildcardPlanner(&countingResolver{}, count).Plan(from)
-	text := fit(Observation{Plan: plan}.report(setting.Report{Header: reports.Header{Name: "lb"}}))
+	text := fit(Observation{Plan: plan}.report(setting.Report{Name: "lb"}))
 	r, err := setting.ParseReport(text)
 	if err != nil || len(text) > maxReportLen || len(r.Groups)+r.Omitted != count || r.Answers["q"].States == nil {
 		t.Errorf("%d bytes with %d groups, %d omitted, %v", len(text), len(r.Groups), r.Omitted, err)

@@ -156,10 +156,11 @@ func NewClient(t *testing.T, ca *CA, own ...Pair) *Client {
 	}
 	transport := &http.Transport{TLSClientConfig: conf, ForceAttemptHTTP2: true}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &Client{Client: http.Client{
+	return &Client{
 		Transport: transport, Timeout: 30 * time.Second,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}, Conf: conf}
+		Conf:          conf,
+	}
 }
 
 // Ask returns status and body of an answer.

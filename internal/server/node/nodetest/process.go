@@ -37,7 +37,7 @@ func NewProcess(t *testing.T, log *lbtest.Log, vars []string, args ...string) *P
 	if vars == nil {
 		vars = os.Environ()
 	}
-	p := &Process{Process: process.Process{Args: args, Env: append([]string{quickEnd, "ROLLCALL_CLIENT_CONFIG="}, vars...), Output: log}, Log: log}
+	p := &Process{Args: args, Env: append([]string{quickEnd, "ROLLCALL_CLIENT_CONFIG="}, vars...), Output: log, Log: log}
 	t.Cleanup(func() { _, _ = p.End(syscall.SIGKILL) })
 	return p
 }

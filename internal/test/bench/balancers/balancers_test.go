@@ -76,7 +76,7 @@ func TestParseUpstream(t *testing.T) {
 
 func TestNote(t *testing.T) {
 	at := time.Now()
-	results := []result{{balancer: balancer{name: "a"}}, {balancer: balancer{name: "b"}}}
+	results := []result{{name: "a"}, {name: "b"}}
 	seen := map[string]visit{"a": {first: at.Add(time.Second), last: at.Add(3 * time.Second)}}
 	note(results, lastChange{at, true}, seen)
 	note(results, lastChange{at, false}, seen)

@@ -94,7 +94,7 @@ func (b *brokenBench) startHosts(ctx context.Context, cluster *testsite.Site) er
 
 func (b *brokenBench) startSides(ctx context.Context, cluster *testsite.Site, kinds []sideKind) error {
 	for i, k := range kinds {
-		s := &side{site: site{net: fmt.Sprint("127.", 20+i)}, name: k.name, lost: map[string][]float64{}}
+		s := &side{net: fmt.Sprint("127.", 20+i), name: k.name, lost: map[string][]float64{}}
 		s.transport = &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 5 * time.Second, DisableCompression: true}
 		b.sides = append(b.sides, s)
 		if err := s.writeConfigs(b.Dir); err != nil {

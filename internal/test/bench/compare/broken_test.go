@@ -13,7 +13,7 @@ import (
 
 func requestFrom(t *testing.T, from, method, path string) *http.Request {
 	t.Helper()
-	s := &side{site: site{net: from}}
+	s := &side{net: from}
 	r, err := s.request(t.Context(), visit{method: method, path: path, work: 10 * ms})
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestVisitorDoesNotRetryOnAReusedConnection(t *testing.T) {
 	seen := newHostLog()
 	server := httptest.NewServer(&sharedHost{seen: seen, fault: fault{page: closes}})
 	defer server.Close()
-	s := &side{site: site{net: "127.0"}, transport: &http.Transport{}}
+	s := &side{net: "127.0", transport: &http.Transport{}}
 	s.transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
 	}

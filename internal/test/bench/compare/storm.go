@@ -124,7 +124,7 @@ func (b *stormBench) run(ctx context.Context, event stormEvent, report *measure.
 		if !runs {
 			continue
 		}
-		s := &stormSite{rollcall: rollcall{site: &site{net: "127.10", program: nodes, crowdSize: b.hosts}}, agentProgram: agents}
+		s := &stormSite{site: &site{net: "127.10", program: nodes, crowdSize: b.hosts}, agentProgram: agents}
 		if err := s.play(ctx, b.Dir, event); err != nil {
 			return fmt.Errorf("%s: %w", side, err)
 		}

@@ -39,7 +39,7 @@ func (b *bench) saveProfile(ctx context.Context, s *server, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	debug := &server{site: site{client: s.pprof}}
+	debug := &server{client: s.pprof}
 	d := min(max(b.duration-time.Second, time.Second), requestTimeout/2)
 	profile, err := debug.send(ctx, getRequest(fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds())))
 	if err != nil {

@@ -87,7 +87,7 @@ func TestLastMarkFollowsALateChange(t *testing.T) {
 		_, _ = fmt.Fprintf(w, `{"action":"get","node":{"key":"/bench","dir":true,"nodes":[{"key":"/bench/a","value":"%t"}]}}`, isBehind)
 	}))
 	defer srv.Close()
-	s := &server{site: site{client: srv.Listener.Addr().String()}}
+	s := &server{client: srv.Listener.Addr().String()}
 	c := &cluster{servers: []*server{s, s}}
 	checkError(t, c.writeLastMark(t.Context(), "mark1"), "")
 }
@@ -108,7 +108,7 @@ func TestWrongAnswerEndsALoad(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	s := &server{site: site{client: strings.TrimPrefix(srv.URL, "http://")}}
+	s := &server{client: strings.TrimPrefix(srv.URL, "http://")}
 	conns, err := dialAll(t.Context(), []*server{s}, 4)
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestWireSpeaksHTTP(t *testing.T) {
 }
 
 func TestHostsStayWithTheirNodes(t *testing.T) {
-	b := &bench{options: options{entries: 200_000}}
+	b := &bench{entries: 200_000}
 	for i := range 100 {
 		if r := b.lightRequest(i); strings.Contains(r.form, "ttl") && r != joinEntry(i) {
 			t.Errorf("request %d is %v, not the heartbeat of entry %d", i, r, i)
@@ -232,7 +232,7 @@ func TestChecksRefuseWrongAnswers(t *testing.T) {
 func TestBareHandler(t *testing.T) {
 	srv := httptest.NewServer(bareHandler(bareAnswers{Get: []byte("got"), Put: []byte("put!")}))
 	defer srv.Close()
-	s := &server{site: site{client: srv.Listener.Addr().String()}}
+	s := &server{client: srv.Listener.Addr().String()}
 	for r, want := range map[request]string{getRequest("/v2/keys/plain/fe001"): "got", plain.put(1): "put!"} {
 		if body, err := s.send(t.Context(), r); err != nil || string(body) != want {
 			t.Errorf("%v answers %q, %v, want %q", r, body, err, want)
