@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // firstCommands lists what a site needs, in the order of use. They fill one screen of help, so a new command must replace another.
@@ -32,7 +33,11 @@ The manual is in /usr/share/doc/rollcall/docs/.
 
 // shortenHelp gives the root a help of one screen, and moves its full help to "registry help all".
 func shortenHelp(root *cobra.Command) {
-	fullHelp := root.HelpFunc()
+	cobraHelp := root.HelpFunc()
+	fullHelp := func(cmd *cobra.Command, args []string) {
+		cmd.Flags().VisitAll(hideBoolValues)
+		cobraHelp(cmd, args)
+	}
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		if cmd == root {
 			printFirstCommands(cmd.OutOrStdout(), root)
@@ -46,6 +51,13 @@ func shortenHelp(root *cobra.Command) {
 		fullHelp(root, args)
 	})
 	root.AddCommand(all)
+}
+
+// hideBoolValues has the help print "--json" in place of "--json[=true|false]". pflag adds that to a value with the method IsBoolFlag.
+func hideBoolValues(flag *pflag.Flag) {
+	if flag.Value.Type() == "bool" {
+		flag.Value = struct{ pflag.Value }{flag.Value}
+	}
 }
 
 func printFirstCommands(w io.Writer, root *cobra.Command) {
