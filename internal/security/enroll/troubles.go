@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"rollcall/internal/base/text"
@@ -32,8 +33,16 @@ var agentTroubles = []inventory.TroubleKind{inventory.InvalidSettings, inventory
 // A troubleRecord is the value of a lease in troublesDir.
 type troubleRecord struct {
 	inventory.Trouble
-	// Reporter stands for the agent and its machine. Several agents can share a certificate, and none ends the trouble of another.
-	Reporter string `json:"reporter,omitempty"`
+	// Reporter stands for the agent, and Interfaces for its machine. Several agents can share a certificate, and none ends the trouble of
+	// another.
+	Reporter   string       `json:"reporter,omitempty"`
+	Interfaces []netip.Addr `json:"interfaces,omitempty"`
+}
+
+// hasSameReporter reports whether two records are from one agent. Its machine may have gained or lost addresses between them.
+func (r troubleRecord) hasSameReporter(other troubleRecord) bool {
+	isShared := func(ip netip.Addr) bool { return slices.Contains(other.Interfaces, ip) }
+	return r.Reporter == other.Reporter && (slices.Equal(r.Interfaces, other.Interfaces) || slices.ContainsFunc(r.Interfaces, isShared))
 }
 
 func troubleKey(kind inventory.TroubleKind, role pki.Role, name string) registry.Key {
@@ -44,7 +53,7 @@ func (r troubleRecord) key() registry.Key { return troubleKey(r.Kind, r.Role, r.
 
 func (r troubleRecord) value() string {
 	r.Detail = fmt.Sprintf("%.*s", maxDetail, text.Printable(r.Detail))
-	value, _ := json.Marshal(r) // Strings always have a JSON form.
+	value, _ := json.Marshal(r) // Strings and addresses always have a JSON form.
 	return string(value)
 }
 
@@ -62,15 +71,15 @@ func (s *Service) noteTroubles(id pki.Identity, req checkInRequest, from netip.A
 	if id.Role != pki.Host {
 		return
 	}
-	reporter := pki.Fingerprint(fmt.Append(nil, req.Agent, req.Addresses))
+	reporter := pki.Fingerprint([]byte(req.Agent))
 	for _, kind := range agentTroubles {
 		trouble := inventory.Trouble{Kind: kind, Role: id.Role, Name: id.Name, Address: from.String(), Detail: req.Troubles[kind]}
-		r := troubleRecord{Trouble: trouble, Reporter: reporter}
+		r := troubleRecord{Trouble: trouble, Reporter: reporter, Interfaces: globalIPs(req.Addresses)}
 		present, _ := read[troubleRecord](s.ledger, r.key())
 		switch {
 		case r.Detail != "" && !req.IsLast:
 			_ = s.ledger.put(r.key(), r.value(), onlineTTL)
-		case present.Reporter == reporter:
+		case present.hasSameReporter(r):
 			_ = s.ledger.remove(r.key())
 		}
 	}

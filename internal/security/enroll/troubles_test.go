@@ -120,3 +120,21 @@ func TestTokenCannotFillStore(t *testing.T) {
 	}
 	n.joins(request(n.token(pki.Host, true, "web"), "a", "web"))
 }
+
+// A trouble ends with its cause, also if the machine has gained or lost an address since it was reported. No other agent ends it.
+func TestTroubleEndsAfterChangeOfAddresses(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, newCA())
+	cert := n.joins(request(n.token(pki.Host, false, "web"), "a", "web"))
+	one := []string{someAddress.String()}
+	two := []string{"10.8.0.2", someAddress.String()}
+	typo := map[inventory.TroubleKind]string{inventory.InvalidSettings: "web.yaml:2 is invalid"}
+	for _, change := range [][2][]string{{one, two}, {two, one}, {nil, nil}} {
+		before, after := change[0], change[1]
+		must("", posts(n, CheckInPath, cert, someAddress, checkInRequest{Addresses: before, Troubles: typo}))
+		must("", posts(n, CheckInPath, cert, someAddress, checkInRequest{Addresses: before, Agent: "other"}))
+		n.wantTroubles("after a check-in of another agent", inventory.InvalidSettings)
+		must("", posts(n, CheckInPath, cert, someAddress, checkInRequest{Addresses: after}))
+		n.wantTroubles(fmt.Sprintf("after a repair, with %v in place of %v", after, before))
+	}
+}
