@@ -72,9 +72,10 @@ func (s *Service) noteTroubles(id pki.Identity, req checkInRequest, from netip.A
 		return
 	}
 	reporter := pki.Fingerprint([]byte(req.Agent))
+	interfaces := globalIPs(req.Addresses)
 	for _, kind := range agentTroubles {
 		trouble := inventory.Trouble{Kind: kind, Role: id.Role, Name: id.Name, Address: from.String(), Detail: req.Troubles[kind]}
-		r := troubleRecord{Trouble: trouble, Reporter: reporter, Interfaces: globalIPs(req.Addresses)}
+		r := troubleRecord{Trouble: trouble, Reporter: reporter, Interfaces: interfaces}
 		present, _ := read[troubleRecord](s.ledger, r.key())
 		switch {
 		case r.Detail != "" && !req.IsLast:
