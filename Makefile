@@ -101,7 +101,7 @@ LESS_GC := -toolexec='env GOGC=off GOMEMLIMIT=1GiB'
 INSTALL_TOOL = $(TEST_ENV) GOBIN=$(CURDIR)/$(@D) $(GO) install $(LESS_GC)
 
 # For the chart: helm is installed into .cache when it is first used; the schemas of Kubernetes come from a module.
-HELM_VERSION := v3.19.0
+HELM_VERSION := v4.2
 HELM_DIR := .cache/helm-$(HELM_VERSION)
 KUBE_SCHEMAS_VERSION := v0.0.4
 KUBE_SCHEMAS_SUM := h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U=
@@ -377,7 +377,7 @@ $(HELM_DIR)/bin/helm:
 	@command -v micromamba >/dev/null && \
 		micromamba create -qy -p $(CURDIR)/$(HELM_DIR) --override-channels -c conda-forge kubernetes-helm=$(HELM_VERSION:v%=%) || { \
 		echo "==> build helm, which takes minutes; micromamba would install it in seconds"; \
-		$(INSTALL_TOOL) -gcflags='all=-N -l -dwarf=false' -gcflags=std=-dwarf=false helm.sh/helm/v3/cmd/helm@$(HELM_VERSION); }
+		$(INSTALL_TOOL) -gcflags='all=-N -l -dwarf=false' -gcflags=std=-dwarf=false helm.sh/helm/v4/cmd/helm@$(HELM_VERSION); }
 
 clean: ## Remove build output and caches.
 	rm -rf bin dist .cache

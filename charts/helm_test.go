@@ -236,11 +236,15 @@ func golden(t *testing.T, path, got string) {
 // Dashboards are left out of the golden files, since they are long and have a test of their own.
 var dashboardText = regexp.MustCompile(`(?m)^(  [-a-z]+\.json: \|\n)(    .*\n|\n)+`)
 
+// Releases of helm differ in whether they keep the empty lines at the end of a manifest.
+var manifestEnd = regexp.MustCompile(`\n+(---\n|\z)`)
+
 func TestGolden(t *testing.T) {
 	t.Parallel()
 	for _, set := range valueSets(t) {
 		t.Run(set, func(t *testing.T) {
 			text := dashboardText.ReplaceAllString(mustRender(t, set), "$1    {}\n")
+			text = manifestEnd.ReplaceAllString(text, "\n$1")
 			golden(t, filepath.Join("testdata", "golden", set+".yaml"), text)
 		})
 	}
