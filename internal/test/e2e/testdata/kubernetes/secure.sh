@@ -22,6 +22,7 @@ only_routes() {
 pods_register() {
 	manual guides/kubernetes.md 'label service'
 	soon curl -f http://rollcall-balancer.rollcall
+	soon manual guides/kubernetes.md 'registry status'
 }
 
 machines_join() {
