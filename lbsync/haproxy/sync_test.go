@@ -354,6 +354,12 @@ func TestDriftIsRepaired(t *testing.T) {
 		for _, c := range commands {
 			r.tell(t, c)
 		}
+		if strings.Contains(commands[0], " addr ") { // HAProxy 3 answers this command before it has changed the address.
+			lbtest.Eventually(t, waitLimit, "the server has the wrong address", func() bool {
+				state, err := asOperator(r.driver.runtime).Send(t.Context(), "show servers state")
+				return err == nil && strings.Contains(state, " 127.0.0.4 ")
+			})
+		}
 		if live := r.mustBring(t, one.Addr, two.Addr); live.Commands == 0 || present(live) != 2 {
 			t.Errorf("%q: %+v", commands, live)
 		}
