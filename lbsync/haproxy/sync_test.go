@@ -356,7 +356,7 @@ func TestDriftIsRepaired(t *testing.T) {
 		}
 		if strings.Contains(commands[0], " addr ") { // HAProxy 3 answers this command before it has changed the address.
 			lbtest.Eventually(t, waitLimit, "the server has the wrong address", func() bool {
-				state, err := asOperator(r.driver.runtime).Send(t.Context(), "show servers state")
+				state, err := asOperator(r.driver.runtime).Send(t.Context(), haproxyapi.CmdState)
 				return err == nil && strings.Contains(state, " 127.0.0.4 ")
 			})
 		}
