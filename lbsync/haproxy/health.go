@@ -176,7 +176,12 @@ func (k *healthKeeper) backendLocked(name string) *watchedBackend {
 		return w
 	}
 	policy := k.policyOf(name)
-	k.backends[name] = &watchedBackend{checks: guard.Checks{Policy: policy}, starting: map[string]guard.Result{}, leaving: map[string]bool{}}
+	k.backends[name] = &watchedBackend{
+		checks:      guard.Checks{Policy: policy},
+		starting:    map[string]guard.Result{},
+		leaving:     map[string]bool{},
+		removedDown: map[string]bool{},
+	}
 	return k.backends[name]
 }
 
@@ -374,6 +379,26 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 		}
 		w.probes = nil
 	}
+}
+
+// leftToFailing returns the backends in which the changes may leave only servers that fail their checks. A plan relies on those that were up
+// when the worker was read, but HAProxy or a poll may have taken them out since.
+func (k *healthKeeper) leftToFailing(changes []change) (names []string) {
+	withdrawn := map[string]int{}
+	for _, c := range changes {
+		if c.withdraws() && c.kind != kindDelete {
+			withdrawn[c.backend]++
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for name, n := range withdrawn {
+		w := k.backends[name]
+		if w != nil && len(w.failing) > 0 && len(w.failing) >= len(w.wanted)-n {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // awaitSuccessors returns when backends whose last servers are about to leave have others, or will not have any soon. It fails if the

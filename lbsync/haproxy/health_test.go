@@ -287,6 +287,45 @@ func TestLastHostFailsOpenUntilItsSuccessorIsChecked(t *testing.T) {
 	wantNoFailures(t, load)
 }
 
+// A host that fails its checks takes over before the last good one leaves, also if checks have changed since the previous Sync.
+func TestFailingHostTakesOverFromTheLastGoodOne(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ hasSwapped, drains bool }{
+		"leaves":              {},
+		"drains":              {drains: true},
+		"recovers and leaves": {hasSwapped: true},
+		"recovers and drains": {hasSwapped: true, drains: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			good := newCheckedHost(t, "127.0.0.2", "good")
+			sick := newCheckedHost(t, "127.0.0.3", "sick")
+			r, stop := newHealthRig(t, good.addr, sick.addr)
+			r.awaitHealth(t, good, sick)
+			stop() // A later poll would end the gap before the test sees it.
+			if tt.hasSwapped {
+				good.sick.Store(true)
+				r.awaitHealth(t, sick)
+			}
+			r.mustBring(t, good.addr, sick.addr)
+			good.sick.Store(false)
+			sick.sick.Store(true)
+			r.awaitHealth(t, good)
+			r.driver.health.poll(t.Context(), []string{"frontends"})
+
+			values := []string{sick.addr}
+			if tt.drains {
+				values = append(values, fmt.Sprintf(`{"addr":%q,"state":"drain"}`, good.addr))
+			}
+			sick.turns.Store(&r.turns)
+			r.mustBring(t, values...)
+			if !r.only(t, "sick") {
+				t.Error("the host that remains does not serve")
+			}
+		})
+	}
+}
+
 // A new host that fails HAProxy's check takes over before the last old one leaves, or drains.
 func TestNewHostTakesOverWhenChecksFail(t *testing.T) {
 	t.Parallel()

@@ -20,6 +20,8 @@ type watchedBackend struct {
 	// running are the worker's servers at the latest update, and leaving those of them that are about to lose their traffic.
 	running runningServers
 	leaving map[string]bool
+	// removedDown are about to be disabled too, but were down then. One that has recovered is leaving, and no successor.
+	removedDown map[string]bool
 	// starting are the servers that have not passed a check since they joined, with their latest result.
 	starting map[string]guard.Result
 	// overdue is true if the last server leaves before their first checks. The next decision then goes by their results from before they
@@ -41,14 +43,18 @@ func (w *watchedBackend) update(b *backend, lines []*serverLine, running running
 	}
 	w.running = running
 	clear(w.leaving)
+	clear(w.removedDown)
 	up, allUp := 0, len(w.failing) == 0
 	for name, s := range running {
 		allUp = allUp && (s.health != "down" || s.isHeld)
 		isRemoved := w.wanted[name] == nil && s.hasCheck && !b.static[name] && isOurs(name)
-		if s.takesTraffic() && (isRemoved || isStandIn(name)) {
+		switch {
+		case s.takesTraffic() && (isRemoved || isStandIn(name)):
 			w.leaving[name] = true
-		} else if s.takesTraffic() {
+		case s.takesTraffic():
 			up++
+		case s.isEnabled() && isRemoved:
+			w.removedDown[name] = true
 		}
 	}
 	if allUp || len(w.leaving) > 0 { // A new server is no news for the next poll, and one that leaves is no successor.
@@ -91,6 +97,9 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 	names := make(map[netip.AddrPort]ref, len(servers))
 	w.up = 0
 	for _, s := range servers {
+		if s.up && w.removedDown[s.server] {
+			w.leaving[s.server] = true
+		}
 		if !s.enabled || w.leaving[s.server] || isStandIn(s.server) || isReserve(s.server) {
 			continue
 		}

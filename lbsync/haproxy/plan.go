@@ -338,9 +338,10 @@ func (servers runningServers) anyTakesTraffic(except *runningServer) bool {
 	return false
 }
 
-func (s *runningServer) takesTraffic() bool {
-	return s != nil && !s.maint && !s.drain && s.weight > 0 && s.health != "down"
-}
+func (s *runningServer) takesTraffic() bool { return s.isEnabled() && s.health != "down" }
+
+// isEnabled reports whether the server takes traffic whenever it is up.
+func (s *runningServer) isEnabled() bool { return s != nil && !s.maint && !s.drain && s.weight > 0 }
 
 // update plans the changes that commands can make to a running server. A server drains by weight 0, as in the file,
 // which survives a restart. The state drain, set by hand, is undone.

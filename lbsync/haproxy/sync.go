@@ -192,6 +192,7 @@ func (d *Driver) apply(
 	defer deleteCopies(ctx, r, copies)
 	d.health.joined(p.changes)
 	d.cache.joined(p.changes)
+	p.emptied = unique(append(d.health.leftToFailing(p.changes), p.emptied...))
 	first, last := p.split()
 	made, reload, err = first.apply(ctx, r, d.cache)
 	p = last.without(reload) // Their successors may be missing.
