@@ -126,7 +126,7 @@ type suspect struct {
 	nextProbe time.Time
 }
 
-func (s *suspect) rank() Answer { return s.answer.presumed(s.Up) }
+func (s *suspect) probed() (answer Answer, isServing bool) { return s.answer, s.Up }
 
 func (s *suspect) noteStall(now time.Time) {
 	s.stalledSince = cmp.Or(s.stalledSince, now)

@@ -102,6 +102,30 @@ func TestChecks(t *testing.T) {
 	}
 }
 
+// A server that has just failed may be dead. The others keep their requests until it has answered better than they do.
+func TestUnprobedServerDisplacesNoOther(t *testing.T) {
+	for answer, want := range map[Answer]string{AnswerDead: "###.", AnswerTimeout: "####", AnswerGood: "...#"} {
+		b := &balancer{Policy: testPolicy(withShare)}
+		for n := range 4 {
+			b.servers = append(b.servers, Checked{Addr: hostAddr(n), Up: true, Left: 2, Fall: 2})
+		}
+		b.check("---+")
+		b.check("---+")
+		for n := range 3 {
+			b.Answered(hostAddr(n), AnswerTimeout)
+		}
+		b.servers[3] = Checked{Addr: hostAddr(3), Result: ResultFailed, Fall: 2} // A visitor's connection was refused.
+		if o := b.Decide(time.Time{}, b.servers); len(o.Down) > 0 {
+			t.Errorf("%v are taken out before the last one has answered", o.Down)
+		}
+		b.Answered(hostAddr(3), answer)
+		b.decide()
+		if got := b.up(); got != want {
+			t.Errorf("after the answer %d: %s, want %s", answer, got, want)
+		}
+	}
+}
+
 // A pool of new servers fails open only when each of them has failed a check. One that joins later does not close it again.
 func TestFirstChecksComeBeforeFailingOpen(t *testing.T) {
 	b := &balancer{Policy: testPolicy(nil), servers: []Checked{{Addr: hostAddr(0), Fall: 2}, {Addr: hostAddr(1), Fall: 2}}}

@@ -23,7 +23,7 @@ func (h *host) terminating() bool { return h.inPool() && !h.ordered && h.server.
 // passing reports whether the host is in the pool, and its entry says up or did so last.
 func (h *host) passing() bool { return h.inPool() && h.server.State == pool.Up && !h.saidDown }
 
-func (h *host) rank() Answer { return h.answer.presumed(h.open) }
+func (h *host) probed() (answer Answer, isServing bool) { return h.answer, h.open }
 
 // An opening is a reason why hosts get requests against their own word.
 type opening int

@@ -286,6 +286,27 @@ func TestOnlyHostsThatAnswerStandIn(t *testing.T) {
 	r.serve("they may only be busy", 1, 2, 3)
 }
 
+func TestUnprobedHostDisplacesNoOther(t *testing.T) {
+	r := newRun(t, withShare)
+	r.list(1, 2, 3, 4)
+	r.say(pool.Down, 1, 2, 3)
+	r.now = r.now.Add(requestSoon)
+	r.wantProbes("all are probed", 1, 2, 3, 4)
+	for n := 1; n <= 3; n++ {
+		r.g.Answered(r.now, hostAddr(n), AnswerTimeout)
+	}
+	r.answer(true, 4)
+	r.serve("they may only be busy", 1, 2, 3, 4)
+	last := r.view[4]
+	last.Server.State = pool.Down
+	r.view[4] = last
+	r.observe()
+	r.wantProbes("it is asked for a page", 4)
+	r.serve("the last one may be dead", 1, 2, 3, 4)
+	r.g.Answered(r.now, hostAddr(4), AnswerGood)
+	r.serve("it works", 4)
+}
+
 func TestTerminatingGoesBeforeStarting(t *testing.T) {
 	r := newRun(t, nil)
 	r.list(1)

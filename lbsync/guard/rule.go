@@ -98,12 +98,28 @@ func (a Answer) presumed(serving bool) Answer {
 	return a
 }
 
+// A contender is a host that may get requests although it fails its checks.
+type contender interface {
+	probed() (answer Answer, isServing bool)
+}
+
 // bestAnswering returns the hosts with the best answer. If all return errors, these serve: other pages than the probed one may work.
-// If all time out, they may only be busy.
-func bestAnswering[H interface{ rank() Answer }](hosts []H) []H {
-	best := AnswerTimeout
+// If all time out, they may only be busy. A host loses its requests only to one that has answered, because any other may be dead.
+func bestAnswering[H contender](hosts []H) []H {
+	bestKnown := AnswerTimeout
+	bestPresumed := AnswerTimeout
 	for _, h := range hosts {
-		best = max(best, h.rank())
+		answer, isServing := h.probed()
+		bestPresumed = max(bestPresumed, answer.presumed(isServing))
+		if answer != AnswerUnknown {
+			bestKnown = max(bestKnown, answer)
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(hosts), func(h H) bool { return h.rank() < best })
+	return slices.DeleteFunc(slices.Clone(hosts), func(h H) bool {
+		answer, isServing := h.probed()
+		if isServing {
+			return answer != AnswerUnknown && answer < bestKnown
+		}
+		return answer < bestPresumed
+	})
 }

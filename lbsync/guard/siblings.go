@@ -239,7 +239,7 @@ func (g *Guard) chooseBeside(excused []*host, n census) (why opening, open, watc
 		}
 	}
 	why, open, watched = g.choose(n)
-	open = slices.DeleteFunc(open, func(h *host) bool { return h.rank() != AnswerGood })
+	open = slices.DeleteFunc(open, func(h *host) bool { return h.answer.presumed(h.open) != AnswerGood })
 	if g.policy.FailsOpen(g.backend) {
 		watched = append(watched, filter(excused, g.hangs)...)
 	}
