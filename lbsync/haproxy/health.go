@@ -381,8 +381,8 @@ func (k *healthKeeper) startProbes(ctx context.Context, probes *sync.WaitGroup) 
 	}
 }
 
-// leftToFailing returns the backends in which the changes may leave only servers that fail their checks. A plan relies on those that were up
-// when the worker was read, but HAProxy or a poll may have taken them out since.
+// leftToFailing returns the backends in which the changes may leave only servers that fail their checks. A plan relies on those that
+// were up when the worker was read, but HAProxy or a poll may have taken them out since.
 func (k *healthKeeper) leftToFailing(changes []change) (names []string) {
 	withdrawn := map[string]int{}
 	for _, c := range changes {
