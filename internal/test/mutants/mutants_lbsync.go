@@ -15,7 +15,7 @@ var guardMutants = []mutant{
 	{"guard: one host more than the share may be out", "lbsync/guard/rule.go",
 		"(t.out > budget ||",
 		"(t.out > budget+1 ||"},
-	{"guard: busy hosts get no requests when failing open", "lbsync/guard/rule.go", "best := AnswerTimeout", "best := AnswerError"},
+	{"guard: busy hosts get no requests when failing open", "lbsync/guard/rule.go", "bestKnown := AnswerTimeout", "bestKnown := AnswerError"},
 	{"guard: hosts are presumed dead beyond the loss limit", "lbsync/guard/dead.go",
 		"n+g.unlisted()+g.loss.expired(now) <= g.loss.budget(now)",
 		"n <= g.loss.budget(now)"},
