@@ -53,7 +53,10 @@ var planMutants = []mutant{
 		"\t}\n\tif want.agent"},
 }
 
-var planTests = [][]string{{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan|EachBackend|StrictStats", "-rapid.nofailfile"}}
+var planTests = [][]string{
+	{"./lbsync/haproxy", "-count=1", "-failfast", "-run", "Plan|EachBackend|StrictStats", "-rapid.nofailfile"},
+	{"./lbsync/internal/haproxyapi", "-count=1", "-run", "IdleTimeout"},
+}
 
 // waitMutants break what is said of a host.
 var waitMutants = []mutant{

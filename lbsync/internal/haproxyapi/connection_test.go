@@ -51,6 +51,21 @@ func TestCommandsThatAreNotSent(t *testing.T) {
 	}
 }
 
+// HAProxy 2.6 starts its idle timer on only some connections, so a test with the real one can miss that the operator's timeout applies.
+func TestConnectionSetsItsIdleTimeout(t *testing.T) {
+	path := serve(t, func(conn net.Conn, text string) {
+		if before, _, _ := strings.Cut(text, CmdInfo); !strings.Contains(before, cmdIdleTimeout+"\n") {
+			t.Errorf("the connection begins with %q", text)
+		}
+		_, _ = io.WriteString(conn, strings.Repeat(promptText, strings.Count(text, "\n")+1)) // The client sees what is missing.
+	})
+	connection := Socket{path, time.Second}.NewConnection()
+	defer connection.Close()
+	if _, err := connection.Send(t.Context(), CmdInfo); err != nil {
+		t.Error(err)
+	}
+}
+
 // The statistics of 50,000 busy servers are read as a whole, and something endless is not. It runs alone: on a busy machine, copying them
 // stalls the whole process for seconds, with the hosts of other tests.
 func TestLongReplies(t *testing.T) {
