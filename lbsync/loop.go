@@ -205,7 +205,6 @@ func (l *loop) changeServices(ctx context.Context, c *serviceChange) error {
 	l.wanted.inform(*l.conf)
 	l.published.setServices(services, l.balancer.View())
 	l.router.SetServices(services, c.clashes)
-	l.inFile.Replan()
 	return nil
 }
 
@@ -235,6 +234,9 @@ func (l *loop) build(ctx context.Context) phase {
 	l.schedule.beginRound()
 	w := l.wanted
 	snapshots, known := w.collect()
+	if !l.isLastRound() { // A single round has its own plan.
+		l.inFile.Replan()
+	}
 	if err := l.renderer.takeSettings(); err != nil {
 		return l.failUnlessSetting(ctx, w.poolsOf(snapshots), StepRender, err)
 	}

@@ -295,3 +295,32 @@ func TestLastHostLeavesAfterItsShare(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// nginx's routes answer 503 while the only host of their service restarts. For some seconds its upstream keeps the host, so the host's
+// return changes only the routes.
+func TestReturningHostIsAppliedWithItsRoutes(t *testing.T) {
+	t.Parallel()
+	s := editedNginx(t)
+	_, host := s.switchableHost(t, "green")
+	addr := host.Listener.Addr().String()
+	routetest.Set(t, s.client, "a.test", "green")
+	s.run(t)
+	s.Await(t, "a.test/", "green")
+	host.Close()
+	nodetest.Set(t, s.client, "/services/green/one", fmt.Sprintf(`{"addr":%q,"state":"down","check":"connection refused"}`, addr))
+	s.Await(t, "a.test/", "503")
+	time.Sleep(500 * time.Millisecond) // After a quiet time, a change of a pool starts a round at once.
+
+	lbtest.Serve(t, addr, host.Config.Handler.ServeHTTP)
+	s.say(t, "green", addr, "up")
+	w, err := applied.New(s.client, applied.Options{Key: "/services/green/one", Min: 1, Reports: dirs.Reports, Progress: io.Discard})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Wait(t.Context(), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.Get(t.Context(), "a.test/"); got != "green" {
+		t.Errorf("the host counts as applied, and its route answers %q", got)
+	}
+}

@@ -118,7 +118,8 @@ func (o *FileOutlet) settle(seen live.Observation) (isBehind func(route.Name) bo
 
 // The methods that follow are for the target's goroutine. They do nothing for a nil outlet.
 
-// Replan decides the routes immediately, so that they match the services of the next file.
+// Replan decides the routes immediately, so that they match the services and hosts of the next file. Otherwise the round could confirm
+// a host whose routes still answer 503.
 func (o *FileOutlet) Replan() {
 	if o != nil {
 		o.Router.decide(nil, o.Router.look())
