@@ -309,7 +309,7 @@ func TestReturningHostIsAppliedWithItsRoutes(t *testing.T) {
 	host.Close()
 	nodetest.Set(t, s.client, "/services/green/one", fmt.Sprintf(`{"addr":%q,"state":"down","check":"connection refused"}`, addr))
 	s.Await(t, "a.test/", "503")
-	time.Sleep(500 * time.Millisecond) // After a quiet time, a change of a pool starts a round at once.
+	time.Sleep(500 * time.Millisecond) // After a quiet time, a change of a pool starts a round immediately.
 
 	lbtest.Serve(t, addr, host.Config.Handler.ServeHTTP)
 	s.say(t, "green", addr, "up")
