@@ -16,6 +16,9 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"rollcall/internal/model/pki"
+	"rollcall/internal/security/enroll"
 )
 
 // A chartCluster runs the nodes of the value set "secure", with one directory for their Secret, their ConfigMap and their token.
@@ -87,7 +90,18 @@ func (c *chartCluster) start(t *testing.T, name, join string) chartNode {
 	n.stranger = []string{"--endpoints=" + n.url, "--cacert=" + c.dir + "/ca.pem"}
 	n.admin = append([]string{"--cert=" + data + "/tls/cert.pem", "--key=" + data + "/tls/key.pem"}, n.stranger...)
 	n.await(t, 1, name+" .*online", "machines")
+	n.await(t, 1, machineID(t, data+"/tls/cert.pem"), "machines", "--json") // The line above may have been its predecessor's.
 	return n
+}
+
+func machineID(t *testing.T, certFile string) string {
+	t.Helper()
+	cert, err := enroll.ReadCert(certFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, _ := pki.IdentityOf(cert)
+	return id.ID
 }
 
 // await repeats a command in the pod until it succeeds with a number of matches.
@@ -119,7 +133,7 @@ func TestNodesStartFromSecret(t *testing.T) { //nolint:tparallel // The pods fol
 			second.await(t, 1, "node-1", "machines")
 		})
 	}
-	first.await(t, 0, "node-1", "status")
+	first.await(t, 1, `^Status: +ok.*\nNodes: +1 ready \(node-0\)\n`, "status")
 }
 
 func TestPodsNeedCredentials(t *testing.T) {
