@@ -300,27 +300,48 @@ func TestLastHostLeavesAfterItsShare(t *testing.T) {
 // return changes only the routes.
 func TestReturningHostIsAppliedWithItsRoutes(t *testing.T) {
 	t.Parallel()
-	s := editedNginx(t)
+	for name, pace := range map[string]string{"immediate": "{}", "paced": "{min_gap: 2s, per_minute: 20}"} {
+		for _, absence := range []string{"down", "deregistered"} {
+			t.Run(absence+" "+name, func(t *testing.T) {
+				t.Parallel()
+				s := editedNginx(t)
+				s.Write(t, "lbsync.yaml", s.YAML+"    reloads: "+pace+"\n")
+				s.restartOnlyHost(t, absence == "deregistered")
+				w, err := applied.New(s.client, applied.Options{Key: "/services/green/one", Min: 1, Reports: dirs.Reports, Progress: io.Discard})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := w.Wait(t.Context(), time.Minute); err != nil {
+					t.Fatal(err)
+				}
+				if got := s.Get(t.Context(), "a.test/"); got != "green" {
+					t.Errorf("the host counts as applied, and its route answers %q", got)
+				}
+			})
+		}
+	}
+}
+
+// restartOnlyHost runs lbsync with a route to the service green, and stops its host until the route answers 503.
+func (s routedSite) restartOnlyHost(t *testing.T, deregisters bool) {
+	t.Helper()
 	_, host := s.switchableHost(t, "green")
 	addr := host.Listener.Addr().String()
+	s.say(t, "green", addr, "up")
 	routetest.Set(t, s.client, "a.test", "green")
 	s.run(t)
 	s.Await(t, "a.test/", "green")
+	routetest.Set(t, s.client, "b.test", "green") // With one more reload, even a failover has to keep the pace.
+	s.Await(t, "b.test/", "green")
 	host.Close()
-	nodetest.Set(t, s.client, "/services/green/one", fmt.Sprintf(`{"addr":%q,"state":"down","check":"connection refused"}`, addr))
+	if deregisters {
+		nodetest.Remove(t, s.client, "/services/green/one")
+	} else {
+		nodetest.Set(t, s.client, "/services/green/one", fmt.Sprintf(`{"addr":%q,"state":"down","check":"connection refused"}`, addr))
+	}
 	s.Await(t, "a.test/", "503")
 	time.Sleep(500 * time.Millisecond) // After a quiet time, a change of a pool starts a round immediately.
 
 	lbtest.Serve(t, addr, host.Config.Handler.ServeHTTP)
 	s.say(t, "green", addr, "up")
-	w, err := applied.New(s.client, applied.Options{Key: "/services/green/one", Min: 1, Reports: dirs.Reports, Progress: io.Discard})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Wait(t.Context(), time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	if got := s.Get(t.Context(), "a.test/"); got != "green" {
-		t.Errorf("the host counts as applied, and its route answers %q", got)
-	}
 }
