@@ -48,14 +48,17 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 	if err := o.checkAllowed(ctx, o.withDrain(ctx, targets, opts.Reason)); err != nil {
 		return err
 	}
-	var back []target
+	var back, unsure []target
 	var kept []string
 	for _, t := range targets {
-		others, err := o.undrain(ctx, t, opts)
+		s, err := o.undrain(ctx, t, opts)
 		if err != nil {
 			return err
 		}
-		if len(others) == 0 {
+		if s.isUnsure {
+			unsure = append(unsure, t)
+		}
+		if others := s.all(); len(others) == 0 {
 			back = append(back, t)
 		} else if opts.Reason == "" {
 			kept = append(kept, fmt.Sprintf("%s is still %s", t, text.Printable(describe(others))))
@@ -64,7 +67,13 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 	if len(kept) > 0 {
 		return fmt.Errorf("%s; end one drain with --reason, or all with --all", strings.Join(kept, "; "))
 	}
-	return o.awaitBack(ctx, back, opts, checks, deadline)
+	areServed, err := o.awaitBack(ctx, back, opts, checks, deadline)
+	if areServed { // No load balancer has a drain, whatever its reason. One that only an absent node has must not return with that node.
+		for _, t := range unsure {
+			_, _ = deleteMissing(ctx, o.Client, string(t)) // The operator has been warned.
+		}
+	}
+	return err
 }
 
 // withDrain returns those of several targets that have a drain with a reason, or any drain if that is empty. The others need no write.
@@ -146,12 +155,12 @@ func (o *Operator) drainedHosts(ctx context.Context, machine target, marks map[t
 // isOwn reports whether the operator has made a drain, and not as a part of a deploy.
 func (o *Operator) isOwn(d drain.Mark) bool { return d.By == o.Name && d.Turn.IsZero() }
 
-// undrain returns the drains that remain.
-func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) ([]drain.Mark, error) {
+// undrain returns the state that remains. It is unsure only if a drain that the node has missed would still hold.
+func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (state, error) {
 	if !t.isMachine() {
 		value, found, err := o.readEntry(ctx, string(t))
 		if err != nil {
-			return nil, err
+			return state{}, err
 		}
 		if !found {
 			o.warnf("nothing is registered at %s now", string(t))
@@ -177,20 +186,23 @@ func (o *Operator) undrain(ctx context.Context, t target, opts UndrainOptions) (
 		return true
 	})
 	if err != nil {
-		return nil, err
+		return state{}, err
 	}
 	if opts.All && resp == nil { // A load balancer that does not report may keep a drain.
 		_, _ = deleteMissing(ctx, o.Client, string(t))
 	}
-	if s.isUnsure && resp == nil && len(s.all()) == 0 {
+	s.isUnsure = s.isUnsure && resp == nil && len(s.all()) == 0
+	if s.isUnsure {
 		o.warnf("the node may have missed a drain of %s, because other nodes are down; if the host stays out of service, undrain it with --all", t)
 	}
-	return s.all(), o.Done(Result{Key: string(t), Response: resp, Others: s.all()})
+	return s, o.Done(Result{Key: string(t), Response: resp, Others: s.all()})
 }
 
 // awaitBack waits until the hosts of some targets are healthy. It fails for those that another mark keeps out: their machine's or their own.
-// A deploy is only warned of them.
-func (o *Operator) awaitBack(ctx context.Context, targets []target, opts UndrainOptions, checks *wait.Checks, deadline time.Time) error {
+// A deploy is only warned of them. It reports whether the load balancers have confirmed that they serve all hosts.
+func (o *Operator) awaitBack(
+	ctx context.Context, targets []target, opts UndrainOptions, checks *wait.Checks, deadline time.Time,
+) (areServed bool, err error) {
 	for _, t := range targets {
 		if t.isMachine() && opts.Wait > 0 {
 			_, _ = o.machines().AwaitRegistered(ctx, string(t[1:]), time.Until(deadline)) // It may still boot. A problem comes again.
@@ -206,18 +218,19 @@ func (o *Operator) awaitBack(ctx context.Context, targets []target, opts Undrain
 		return why != ""
 	})
 	if kept != nil && opts.Reason == "" {
-		return errors.New(text.Printable(strings.Join(kept, "; ")))
+		return false, errors.New(text.Printable(strings.Join(kept, "; ")))
 	}
 	for _, why := range kept {
 		o.warnf("%s", why)
 	}
 	if opts.Wait <= 0 {
-		return nil
+		return false, nil
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
-	return o.await(ctx, keys, wait.Options{Goal: hoststate.Ready, Total: opts.Wait, Checks: checks}, deadline)
+	err = o.await(ctx, keys, wait.Options{Goal: hoststate.Ready, Total: opts.Wait, Checks: checks}, deadline)
+	return err == nil && kept == nil, err
 }
 
 // keptOut says which drain keeps the host of a key out of service; empty for none.

@@ -21,6 +21,8 @@ var simMutants = []mutant{
 	{"simulation: a lost disk brings back a stopped host", "lbsync/follow/deletions.go", " || one.isRecentDeregistration()", ""},
 	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
 	{"simulation: an undrain overlooks a kept drain", "internal/ops/drains/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
+	{"simulation: a stranded drain returns", "internal/ops/drains/undrain.go", "if areServed {", "if areServed && false {"},
+	{"simulation: an undrain ends a missed drain without proof", "internal/ops/drains/undrain.go", "if areServed {", "if areServed || true {"},
 	{"simulation: a drain overlooks a silent load balancer", "internal/model/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
 	{"simulation: a wait overlooks a silent load balancer", "internal/fleet/wait/tally.go",
 		"tally.Answers = append(tally.Answers, Silent(m))", "_ = m"},

@@ -161,6 +161,35 @@ var cases = map[string]func(s *site, n *registryNode){
 		endOfDeploy.value = string(pool.Drain)
 		s.do(endOfDeploy, n)
 	},
+	"a deploy ends its drain that has reached only a cut-off node": func(s *site, n *registryNode) {
+		s.strandDrain(n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), s.others(n)[0])
+	},
+	"a deploy ends its drain at a cut-off node while the third one is down": func(s *site, n *registryNode) {
+		s.others(n)[1].crash(true)
+		s.strandDrain(n)
+		s.do(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), s.others(n)[0])
+	},
+	"a deploy ends no drain that its outdated node has missed": func(s *site, n *registryNode) {
+		s.cutFromClients(n)
+		s.cutFromPeers(n)
+		time.Sleep(settleTime)
+		s.do(drainHost(s.drained, "disk"), s.others(n)[0])
+		for _, other := range s.others(n) {
+			other.crash(false)
+		}
+		n.isCutFromClients = false
+		endOfDeploy := undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"})
+		endOfDeploy.value = string(pool.Drain)
+		for _, b := range s.balancers { // They would tell the node of the drain.
+			b.isCut = true
+		}
+		s.rewire()
+		s.do(endOfDeploy, n)
+		for _, b := range s.balancers {
+			b.isCut = false
+		}
+	},
 	"the operator ends what the registry has lost": func(s *site, n *registryNode) {
 		s.do(drainHost(s.drained, "deploy"), n)
 		s.do(setRoute(preview, "red"), n)
@@ -172,6 +201,15 @@ var cases = map[string]func(s *site, n *registryNode){
 		}
 		s.do(byMachine, n)
 	},
+}
+
+// strandDrain drains a host at a node that was just cut off, and that no load balancer uses.
+func (s *site) strandDrain(n *registryNode) {
+	s.cutFromClients(n)
+	time.Sleep(settleTime)
+	n.isCutFromClients = false
+	s.cutFromPeers(n)
+	s.do(drainHost(s.drained, "deploy"), n)
 }
 
 func TestCases(t *testing.T) {
