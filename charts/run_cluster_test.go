@@ -89,8 +89,8 @@ func (c *chartCluster) start(t *testing.T, name, join string) chartNode {
 	n := chartNode{url: "https://localhost:" + ports[0], gossip: "127.0.0.1:" + ports[1]}
 	n.stranger = []string{"--endpoints=" + n.url, "--cacert=" + c.dir + "/ca.pem"}
 	n.admin = append([]string{"--cert=" + data + "/tls/cert.pem", "--key=" + data + "/tls/key.pem"}, n.stranger...)
-	n.await(t, 1, name+" .*online", "machines")
-	n.await(t, 1, machineID(t, data+"/tls/cert.pem"), "machines", "--json") // The line above may have been its predecessor's.
+	n.await(t, name+" .*online", "machines")
+	n.await(t, machineID(t, data+"/tls/cert.pem"), "machines", "--json") // The line above may have been its predecessor's.
 	return n
 }
 
@@ -104,16 +104,16 @@ func machineID(t *testing.T, certFile string) string {
 	return id.ID
 }
 
-// await repeats a command in the pod until it succeeds with a number of matches.
-func (n chartNode) await(t *testing.T, want int, pattern string, args ...string) {
+// await repeats a command in the pod until it succeeds with exactly one match.
+func (n chartNode) await(t *testing.T, pattern string, args ...string) {
 	t.Helper()
 	eventually(t, fmt.Sprint(args), func() error {
 		out, err := runRegistry(t, append(args, n.admin...)...)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
-		if got := len(regexp.MustCompile(pattern).FindAllString(out, -1)); got != want {
-			return fmt.Errorf("%d matches of %q, want %d in:\n%s", got, pattern, want, out)
+		if got := len(regexp.MustCompile(pattern).FindAllString(out, -1)); got != 1 {
+			return fmt.Errorf("%d matches of %q, want one in:\n%s", got, pattern, out)
 		}
 		return nil
 	})
@@ -124,16 +124,16 @@ func TestNodesStartFromSecret(t *testing.T) { //nolint:tparallel // The pods fol
 	t.Parallel()
 	c := newChartCluster(t, "{}")
 	first := c.start(t, "node-0", "")
-	first.await(t, 1, "^web", "get", "/_access/service")
-	first.await(t, 1, "swordfish", "set", "/creds/db", "swordfish")
+	first.await(t, "^web", "get", "/_access/service")
+	first.await(t, "swordfish", "set", "/creds/db", "swordfish")
 	for _, volume := range []string{"new volume", "lost volume"} {
 		t.Run(volume, func(t *testing.T) {
 			second := c.start(t, "node-1", first.gossip)
-			second.await(t, 1, "swordfish", "get", "/creds/db")
-			second.await(t, 1, "node-1", "machines")
+			second.await(t, "swordfish", "get", "/creds/db")
+			second.await(t, "node-1", "machines")
 		})
 	}
-	first.await(t, 1, `^Status: +ok.*\nNodes: +1 ready \(node-0\)\n`, "status")
+	first.await(t, `^Status: +ok.*\nNodes: +1 ready \(node-0\)\n`, "status")
 }
 
 func TestPodsNeedCredentials(t *testing.T) {
@@ -181,5 +181,5 @@ func TestPodRegisters(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = agent.Wait() }) // Killed.
-	node.await(t, 1, ":8080", "get", "/services/web/"+name)
+	node.await(t, ":8080", "get", "/services/web/"+name)
 }
