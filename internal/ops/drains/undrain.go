@@ -67,12 +67,9 @@ func (o *Operator) Undrain(ctx context.Context, name string, opts UndrainOptions
 	if len(kept) > 0 {
 		return fmt.Errorf("%s; end one drain with --reason, or all with --all", strings.Join(kept, "; "))
 	}
+	finish := o.endStranded(ctx, unsure, opts.Reason)
 	areServed, err := o.awaitBack(ctx, back, opts, checks, deadline)
-	if areServed { // No load balancer has a drain, whatever its reason. One that only an absent node has must not return with that node.
-		for _, t := range unsure {
-			_, _ = deleteMissing(ctx, o.Client, string(t)) // The operator has been warned.
-		}
-	}
+	finish(areServed)
 	return err
 }
 

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"rollcall/internal/fleet/snapshot"
+	"rollcall/internal/model/dirs"
 	"rollcall/internal/model/pool"
 	"rollcall/internal/model/setting"
 	"rollcall/internal/ops/drains"
 	"rollcall/internal/test/testenv"
+	"rollcall/registry/client"
 )
 
 // cases are the shortest scripts for faults that were found. Each is played with each node, since lbsync may use any.
@@ -170,6 +172,30 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.strandDrain(n)
 		s.do(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), s.others(n)[0])
 	},
+	"a deploy ends its drain that an lbsync brings from a cut-off node": func(s *site, n *registryNode) {
+		s.strandDrain(n)
+		s.balancers[0].stop()
+		finish := s.begin(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), s.others(n)[0])
+		time.Sleep(2 * time.Second)
+		s.startLbsyncAt(s.balancers[0], n)
+		finish()
+	},
+	"a deploy ends no later drain that an lbsync brings from a cut-off node": func(s *site, n *registryNode) {
+		s.strandDrain(n)
+		s.balancers[0].stop()
+		s.hasSilentBalancer = true // The wait is to fail.
+		finish := s.begin(undrainHost(s.drained, drains.UndrainOptions{Reason: "deploy"}), s.others(n)[0])
+		time.Sleep(2 * time.Second)
+		next := drainHost(s.drained, "deploy")
+		nodeOnly := must(client.New(s.endpoints(n)[:1], client.Options{Transport: s.operator.transport()}))
+		defer nodeOnly.Close()
+		check(next.run(context.Background(), snapshot.Source{Client: nodeOnly, Reports: dirs.Reports}, 0))
+		s.startLbsyncAt(s.balancers[0], n)
+		finish()
+		s.hasSilentBalancer = false
+		s.heal()
+		s.promise(next.subject, next.value)
+	},
 	"a deploy ends no drain that its outdated node has missed": func(s *site, n *registryNode) {
 		s.cutFromClients(n)
 		s.cutFromPeers(n)
@@ -210,6 +236,16 @@ func (s *site) strandDrain(n *registryNode) {
 	n.isCutFromClients = false
 	s.cutFromPeers(n)
 	s.do(drainHost(s.drained, "deploy"), n)
+}
+
+// startLbsyncAt starts an lbsync that reaches only one node for a moment.
+func (s *site) startLbsyncAt(b *balancer, n *registryNode) {
+	for _, other := range s.others(n) {
+		s.connect(other.api(), b.port.Addr(), false)
+	}
+	b.start()
+	time.Sleep(3 * time.Second)
+	s.rewire()
 }
 
 func TestCases(t *testing.T) {
