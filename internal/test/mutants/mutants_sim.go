@@ -22,7 +22,7 @@ var simMutants = []mutant{
 	{"simulation: newer changes are not reported", "lbsync/reporting.go", "r.Newer = s.follower.Newer", ""},
 	{"simulation: an undrain overlooks a kept drain", "internal/ops/drains/marks.go", "|| !isKept ||", "|| true || !isKept ||"},
 	{"simulation: a stranded drain returns", "internal/ops/drains/stranded.go", "if areServed {", "if areServed && false {"},
-	{"simulation: an undrain ends a missed drain without proof", "internal/ops/drains/stranded.go", "if areServed {", "if areServed || true {"},
+	{"simulation: a stranded drain ends without proof", "internal/ops/drains/stranded.go", "if areServed {", "if areServed || true {"},
 	{"simulation: a stranded drain fails a wait", "internal/ops/drains/stranded.go", "s.isUnsure && s.remove", "false && s.remove"},
 	{"simulation: a stranded drain of the next deploy ends", "internal/ops/drains/stranded.go", "!d.At.After(began)", "!began.IsZero()"},
 	{"simulation: a drain overlooks a silent load balancer", "internal/model/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
