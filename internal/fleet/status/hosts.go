@@ -167,7 +167,8 @@ func (j serviceJudge) kindOfLoss(silent []*hoststate.Summary) Kind {
 			lost++
 		}
 	}
-	if lost >= minMassLoss && j.Count((*hoststate.Balancer).Runs) > 0 && lost > j.Redundancy(j.now) {
+	isServed := j.Count((*hoststate.Balancer).Runs) > 0 || j.status.isHeldElsewhere(j.Service)
+	if lost >= minMassLoss && isServed && lost > j.Redundancy(j.now) {
 		return OfLostHosts
 	}
 	return OfMissingHost

@@ -2,6 +2,7 @@ package status_test
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -47,6 +48,28 @@ func TestStoppedBalancerWithAnotherPrefix(t *testing.T) {
 		}
 		if s := new(status.Judge).Status(snap, status.Cluster{}); s.Health != tt.want {
 			t.Errorf("%s: %s, %+v", name, s.Health, s.Problems)
+		}
+	}
+}
+
+// The only load balancer has a wrong prefix, and still serves the hosts of /web. Three of four are lost.
+func TestMassLossUnderAnotherPrefix(t *testing.T) {
+	t.Parallel()
+	for _, isRunning := range []bool{true, false} {
+		web := service(t, "web", traffic.Answering, 1)
+		web.Balancers = nil
+		web.Missing = map[string]hoststate.Missing{"a": {Value: "10.0.2.1:80"}, "b": {Value: "10.0.2.2:80"}, "c": {Value: "10.0.2.3:80"}}
+		held := map[string]map[netip.AddrPort]string{"/typo": {netip.MustParseAddrPort("10.0.1.1:80"): "h0"}}
+		member := reports.Member{ID: "1", Name: "lb1", Inherited: held}
+		snap := &snapshot.Snapshot{Routes: view(""), At: time.Now()}
+		snap.Roster.Add(member.Label(), member.Text())
+		snap.Services = []*snapshot.Service{{Service: web, Hosts: web.Summarize(snap.At)}}
+		if isRunning {
+			snap.Balancers = append(snap.Balancers, snapshot.Balancer{ID: member.Label(), Name: member.Name})
+		}
+		s := new(status.Judge).Status(snap, status.Cluster{})
+		if slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Kind == status.OfLostHosts }) != isRunning {
+			t.Errorf("the load balancer runs: %t: %+v", isRunning, s.Problems)
 		}
 	}
 }
