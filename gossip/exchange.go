@@ -77,6 +77,7 @@ func (r *repair) finishLocked(id uint64, x *exchange) {
 	}
 	if x.end.ready {
 		r.synced = true
+		r.node.hasMetSeeds.Store(true)
 		r.busy[x.author] = now.Add(clockInterval) // it is asked again while this node's clock is wrong
 	} else {
 		r.partial[x.author] = true

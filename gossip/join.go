@@ -113,6 +113,9 @@ func (s *joiner) attempt(ctx context.Context, which joinScope) {
 		})
 	}
 	_ = group.Wait()
+	if len(s.seeds) > 0 && int(reached.Load()) == len(targets) && s.node.list.NumMembers() == 1 { // All seeds lead here, as in a single pod.
+		s.node.hasMetSeeds.Store(true)
+	}
 	if ctx.Err() == nil {
 		s.logReached(int(reached.Load()), targets)
 	}

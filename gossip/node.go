@@ -56,6 +56,7 @@ type Node struct {
 	fatal          chan error // one slot: ends Run
 
 	hasOldPeers  atomic.Bool // a member of an earlier release would misread the cluster's id
+	hasMetSeeds  atomic.Bool // it has had the state of a peer, or knows that its seeds name no other node
 	replays      *replayGuard
 	number       atomic.Uint64 // of the latest numbered message
 	tag          atomic.Uint32

@@ -74,6 +74,46 @@ func TestAloneWithSeeds(t *testing.T) {
 	})
 }
 
+func TestCutOffSinceStart(t *testing.T) {
+	expect := func(t *testing.T, n *member, want bool, when string) {
+		t.Helper()
+		if got := n.IsCutOffSinceStart(); got != want {
+			t.Errorf("%s: cut off is %v, want %v", when, got, want)
+		}
+	}
+	t.Run("seeds that respond late", func(t *testing.T) {
+		inBubble(t, func(c *cluster) {
+			n := c.start(0, addrs(0, 3))
+			expect(t, n, false, "before it is ready")
+			time.Sleep(time.Hour)
+			expect(t, n, true, "alone")
+			peer := c.start(1, addrs(0, 3))
+			<-peer.Synced()
+			expect(t, peer, false, "its peer")
+			c.until(2*DefaultDigestInterval, "synced", func() bool { return !n.IsCutOffSinceStart() })
+			c.crash(peer)
+			time.Sleep(time.Minute)
+			expect(t, n, false, "alone again")
+		})
+	})
+	t.Run("a start together", func(t *testing.T) {
+		inBubble(t, func(c *cluster) {
+			for _, n := range []*member{c.start(0, addrs(0, 3)), c.start(1, addrs(0, 3))} {
+				<-n.Synced()
+				expect(t, n, false, "without the third")
+			}
+		})
+	})
+	t.Run("no other seed", func(t *testing.T) {
+		inBubble(t, func(c *cluster) {
+			for _, n := range []*member{c.start(0, nil), c.start(1, addrs(1, 2))} {
+				<-n.Synced()
+				expect(t, n, false, "a single node")
+			}
+		})
+	})
+}
+
 func TestPartitionHeals(t *testing.T) {
 	for _, length := range []time.Duration{20 * time.Second, 45 * time.Second, 2 * time.Minute, 5 * time.Minute} {
 		t.Run(length.String(), func(t *testing.T) {

@@ -35,6 +35,11 @@ func (n *Node) Ready() error {
 // Synced returns a channel that is closed when [Node.Ready] becomes nil.
 func (n *Node) Synced() <-chan struct{} { return n.ready.done }
 
+// IsCutOffSinceStart reports whether the node is ready only because no seed has responded, and has yet to sync with a peer.
+func (n *Node) IsCutOffSinceStart() bool {
+	return len(n.cfg.Seeds) > 0 && !n.hasMetSeeds.Load() && n.Ready() == nil
+}
+
 // start notes that Run has started.
 func (r *readiness) start(now time.Time) {
 	r.mu.Lock()
@@ -118,6 +123,9 @@ func (n *Node) updateReadiness(now time.Time, synced bool, peers, missing int) b
 	why, err := n.ready.evaluate(now, syncState{synced, peers, missing, n.cfg.AloneAfter, n.cfg.JoinWait, n.cfg.NeedsPeer, n.Clock()})
 	if err != nil {
 		return false
+	}
+	if why != "" && peers > 0 {
+		n.hasMetSeeds.Store(true)
 	}
 	n.becomeReady(why)
 	return true

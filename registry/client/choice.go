@@ -154,6 +154,10 @@ func (c *Client) leaveIsolated(ctx context.Context, v visit) bool {
 	return c.nodes.isAbandoned(v)
 }
 
+// IsAtEmptyNode reports whether the client's node has started without data and, as of its latest response, has reached none of its peers.
+// Such a node knows only what clients have written to it since.
+func (c *Client) IsAtEmptyNode() bool { return c.nodes.state(c.nodes.first()).isEmpty }
+
 // A candidate is a node that has responded to a probe.
 type candidate struct {
 	place    int

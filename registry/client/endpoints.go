@@ -38,6 +38,7 @@ type nodeState struct {
 	heardAt     time.Time     // of its latest response
 	latency     time.Duration // of that response
 	isolated    bool          // whether it said then that it has lost its peers
+	isEmpty     bool          // and its data
 	searchedAt  time.Time     // when the client last searched for a node with peers instead
 	abandonedAt time.Time     // when the client last left it for a better one
 	abandons    int           // how often it has done that
@@ -162,6 +163,7 @@ func (l *nodeList) noteResponse(i int, latency time.Duration, header http.Header
 	defer l.mu.Unlock()
 	s := &l.states[i]
 	s.heardAt, s.isolated = time.Now(), header[isolatedHeader] != nil
+	s.isEmpty = s.isolated && header.Get(isolatedHeader) == "empty"
 	s.latency = latency
 	if !s.isolated {
 		s.searchedAt = time.Time{}

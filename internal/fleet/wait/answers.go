@@ -103,7 +103,7 @@ func Join(answers []Answer) string {
 type Census map[Identity]bool
 
 // Update takes the load balancers that the registry has now, each with whether it must be missed if it vanishes. It returns the answers of
-// those that have vanished without ending.
+// those that have vanished without ending, and one for all that an empty node cannot know.
 func (c Census) Update(ctx context.Context, src snapshot.Source, present map[Identity]bool) (vanished []Answer) {
 	for one := range c {
 		isPresent := slices.ContainsFunc(slices.Collect(maps.Keys(present)), func(other Identity) bool {
@@ -128,5 +128,9 @@ func (c Census) Update(ctx context.Context, src snapshot.Source, present map[Ide
 	slices.SortFunc(vanished, func(a, b Answer) int {
 		return strings.Compare(a.Name.Full+a.Prefix+a.Label, b.Name.Full+b.Prefix+b.Label)
 	})
+	if src.Client != nil && src.Client.IsAtEmptyNode() {
+		text := "the node has started empty and reaches none of the nodes in its join setting, so it may not know all load balancers"
+		vanished = append(vanished, Answer{Outcome: Unknown, Text: text})
+	}
 	return vanished
 }

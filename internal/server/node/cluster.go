@@ -43,6 +43,10 @@ func newCluster(cfg Config, store *registry.Store, data *data, log *slog.Logger)
 		return nil, err
 	}
 	c.contact.start(store.Index(), c.gossip.Members)
+	// The seeds from "registry join" and from the chart are nodes that exist. Other lists may name nodes that are yet to be installed.
+	if seedsExist := cfg.CAKey != "" || cfg.Gossip.ClusterID != ""; seedsExist && store.Stats().Files == 0 {
+		c.contact.lacksData = c.gossip.IsCutOffSinceStart
+	}
 	return c, nil
 }
 

@@ -201,6 +201,41 @@ func TestUnsyncedNodeRefuses(t *testing.T) {
 	nodetest.WantSoon(t, stop)
 }
 
+// Clients leave a node that says that it is empty, and waits do not end there. A cluster's first node must not say so.
+func TestNodeWithoutPeersOrDataSaysSo(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	dir := t.TempDir()
+	earlier := nodetest.Joining("dot")
+	earlier.DataDir = dir
+	n, stop := nodetest.Run(t, earlier)
+	nodetest.WaitReady(t, n)
+	nodetest.Answer(t, "PUT", n.URL()+"/v2/keys/a", "value=1")
+	nodetest.WantSoon(t, stop)
+
+	cases := []struct {
+		name, clusterID, dataDir, want string
+		node                           *node.Node
+	}{
+		{name: "a pod of the chart", clusterID: "ns/rc", want: "empty"},
+		{name: "a pod with its data", clusterID: "ns/rc", dataDir: dir},
+		{name: "a node whose peers may not be installed yet"},
+	}
+	for i, c := range cases {
+		cfg := nodetest.Joining("dot")
+		cfg.Gossip.Join, cfg.Gossip.ClusterID, cfg.DataDir = []string{"127.0.0.1:1"}, c.clusterID, c.dataDir
+		cases[i].node, _ = nodetest.Run(t, cfg)
+	}
+	time.Sleep(gossip.DefaultAloneAfter)
+	for _, c := range cases {
+		nodetest.WaitReady(t, c.node)
+		resp := nodetest.Request(t, "GET", c.node.URL()+"/v2/keys/", "")
+		if got := resp.Header.Get("X-Rollcall-Isolated"); got != c.want {
+			t.Errorf("%s says %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
 // A node that is stopped leaves: the others know it within moments, and so do those who
 // find its entries there for one more TTL.
 func TestNodeLeaves(t *testing.T) {

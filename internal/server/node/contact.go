@@ -13,7 +13,8 @@ import (
 
 // The response headers of a node that may lack changes. Package client reads them.
 const (
-	// isolatedHeader says that the node has lost all its peers. Clients prefer another node.
+	// isolatedHeader says that the node has lost all its peers. Clients prefer another node. Its value is "true", or "empty" if the node
+	// has also lost its data. Then it may not know all load balancers, so no wait succeeds there.
 	isolatedHeader = "X-Rollcall-Isolated"
 	// outdatedHeader says that a peer is missing, and may have changes that this node lacks. Its value is the node's index at its start.
 	outdatedHeader = "X-Rollcall-Outdated"
@@ -30,6 +31,8 @@ const (
 type contact struct {
 	began      time.Time
 	firstIndex []string // as a header value
+	// lacksData, unless nil, reports whether the node still lacks all that its cluster had before its start.
+	lacksData func() bool
 
 	hasPeers, isolated, outdated atomic.Bool
 	// These are times since began.
@@ -98,11 +101,13 @@ func (c *contact) hasJustWoken(now time.Duration) bool {
 
 // announce adds the headers to the responses of a handler while they apply.
 func (c *contact) announce(next http.Handler) http.Handler {
-	yes := []string{"true"}
+	yes, empty := []string{"true"}, []string{"empty"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now := time.Since(c.began)
 		isolated := c.isolated.Load() || c.hasJustWoken(now)
-		if isolated {
+		if c.lacksData != nil && c.lacksData() {
+			w.Header()[isolatedHeader], isolated = empty, true
+		} else if isolated {
 			w.Header()[isolatedHeader] = yes
 		}
 		if isolated || c.outdated.Load() || now < time.Duration(c.outdatedUntil.Load()) {

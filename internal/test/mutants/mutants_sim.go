@@ -26,6 +26,7 @@ var simMutants = []mutant{
 	{"simulation: a stranded drain fails a wait", "internal/ops/drains/stranded.go", "s.isUnsure && s.remove", "false && s.remove"},
 	{"simulation: a stranded drain of the next deploy ends", "internal/ops/drains/stranded.go", "!d.At.After(began)", "!began.IsZero()"},
 	{"simulation: a drain overlooks a silent load balancer", "internal/model/hoststate/roster.go", "if e.serves[", "if false && e.serves["},
+	{"simulation: an empty node confirms for unknown load balancers", "internal/fleet/wait/answers.go", "src.Client.IsAtEmptyNode()", "false"},
 	{"simulation: a wait overlooks a silent load balancer", "internal/fleet/wait/tally.go",
 		"tally.Answers = append(tally.Answers, Silent(m))", "_ = m"},
 	{"simulation: a route's wait needs no answer", "internal/ops/routes/judge.go",

@@ -110,6 +110,21 @@ var cases = map[string]func(s *site, n *registryNode){
 		s.do(undrainHost(s.drained, drains.UndrainOptions{}), n)
 		s.promise(s.drained.subject(), string(pool.Up), none)
 	},
+	"an empty node that has yet to find a peer lacks a silent load balancer": func(s *site, n *registryNode) {
+		s.moveToStaleNode(n, setRoute(shop, "green"))
+		n.crash(true)
+		n.loseDisk()
+		s.balancers[0].stop()
+		s.repair(n)
+		s.hasSilentBalancer = true
+		time.Sleep(settleTime)
+		s.do(uploadCertificate(), n)
+		s.do(drainHost(s.drained, "deploy"), n)
+		s.balancers[0].start()
+		s.hasSilentBalancer = false
+		s.heal()
+		s.do(undrainHost(s.drained, drains.UndrainOptions{}), n)
+	},
 	"the only node that knows of a deregistration loses its disk": func(s *site, n *registryNode) {
 		s.moveToStaleNode(n, setRoute(shop, "red"))
 		s.toggleHost()
