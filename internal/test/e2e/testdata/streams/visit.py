@@ -66,19 +66,29 @@ async def grpc_call():
 
 async def grpc_stream():
     async with channel() as c:
-        answers = [answer async for answer in c.unary_stream("/shop.Stock/Watch")(b"?")]
+        answers = []
+        try:
+            async for answer in c.unary_stream("/shop.Stock/Watch")(b"?"):
+                answers.append(answer)
+        except grpc.RpcError as error:
+            if not answers:
+                raise
+            return "cut off: " + error.details()
         return answers[-1].decode()
 
 
 async def result_of(visit):
     deadline = time.monotonic() + 30
+    not_serving = NOT_SERVING
     while True:
         try:
             return await asyncio.wait_for(visit(), 120)
         except Exception as error:
             text = error.details() if isinstance(error, grpc.RpcError) else f"{type(error).__name__}: {error}"
-            if time.monotonic() > deadline or not any(words in text for words in NOT_SERVING):
+            if time.monotonic() > deadline or not any(words in text for words in not_serving):
                 return text
+            # The worker that answers 503 turns new calls away when the first reload replaces it.
+            not_serving = (*NOT_SERVING, "GOAWAY received")
         await asyncio.sleep(0.1)
 
 
