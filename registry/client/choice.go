@@ -173,7 +173,8 @@ func (c *Client) findOther(ctx context.Context, place int, suits func(candidate)
 	defer probes.Wait()
 	defer cancel()
 	others := len(c.nodes.all) - 1
-	if c.nodes.state(place).isShared {
+	// A client without a node at a shared endpoint takes the first that responds. A search would only add handshakes to an overload.
+	if c.nodes.state(place).node != "" {
 		others += sharedProbes
 	}
 	results := make(chan *candidate, others) // nil for a node that does not suit

@@ -119,6 +119,30 @@ func TestSharedEndpointThatIsDownIsNotFlooded(t *testing.T) {
 	})
 }
 
+// After an outage, all clients are without a node and all nodes are slow.
+func TestSharedEndpointIsNotSearchedWithoutANode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, s := newShared(t, quiet, refused)
+		s.set("a", refused)
+		if _, err := c.Get(t.Context(), "/d", GetOptions{}); !IsUnavailable(err) {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"a", "b", "c"} {
+			s.set(name, func(req *http.Request) (*http.Response, error) {
+				if err := sleep(req.Context(), 3*time.Second); err != nil {
+					return nil, err
+				}
+				return quiet(req)
+			})
+		}
+		before := s.requests
+		if _, err := c.Get(t.Context(), "/d", GetOptions{}); err != nil || s.requests-before > 2 {
+			t.Errorf("%v after %d requests, want only the request and one probe", err, s.requests-before)
+		}
+	})
+}
+
 type roundTripOf nodeFunc
 
 func (f roundTripOf) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }

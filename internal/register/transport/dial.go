@@ -12,10 +12,10 @@ const (
 	// burst is how many responses a request sees go by before it opens a further connection. Then the node is quick, and the
 	// agent has many requests.
 	burst = 4
-	// A shared endpoint gets sharedDials connections in a row without a response, because the next may lead to a node that works. From then
-	// on it gets one in each sharedInterval.
+	// A shared endpoint gets sharedDials connections in a row without a response, because the next may lead to a node that works. Then the
+	// pauses grow by sharedInterval, up to patiencePerNode, because a node that wakes has to work through all connections that have come.
 	sharedDials    = 4
-	sharedInterval = 2 * time.Second
+	sharedInterval = time.Second
 )
 
 var errNotNeeded = errors.New("the request needs no new connection any more")
@@ -54,7 +54,8 @@ type requestKey struct{}
 // admits reports whether a request may open a connection now.
 func (e *endpoint) admits(r *request) bool {
 	if e.isShared {
-		return e.dials < sharedDials || time.Since(e.dialedAt) >= sharedInterval
+		pause := time.Duration(e.dials+1-sharedDials) * sharedInterval
+		return time.Since(e.dialedAt) >= min(pause, patiencePerNode)
 	}
 	return e.conns == 0 || len(e.unanswered) == 0 && e.responses-r.responsesBefore >= burst
 }

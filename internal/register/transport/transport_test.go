@@ -232,8 +232,17 @@ func TestOverloadedSharedURL(t *testing.T) {
 			n.hang()
 		}
 		beat(t, agent, 1, time.Minute)
-		if most := int64(1 + sharedDials + time.Minute/sharedInterval); c.dials() > most {
-			t.Errorf("%d connections, want at most %d", c.dials(), most)
+		if c.dials() > 20 {
+			t.Errorf("%d connections, want at most 20", c.dials())
+		}
+		for _, n := range c.all() {
+			n.admitAfter(0)
+			n.latency.Store(0)
+		}
+		before := c.a.writes.Load() + c.b.writes.Load() + c.c.writes.Load()
+		beat(t, agent, 1, patiencePerNode+sharedInterval)
+		if c.a.writes.Load()+c.b.writes.Load()+c.c.writes.Load() == before {
+			t.Error("no heartbeat has arrived since the nodes work again")
 		}
 	})
 }

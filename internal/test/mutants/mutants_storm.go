@@ -14,6 +14,8 @@ var stormMutants = []mutant{
 	{"storm: leases stand still", "registry/upkeep.go", "passed - passed/overloadSlowdown", "passed"},
 	{"storm: an extended lease shows no TTL", "registry/httpapi/encode.go", "return n.Expiration(now).Add(-time.Second)", "return now"},
 	{"storm: each request dials", "internal/register/transport/dial.go", "return e.conns == 0 ||", "return true ||"},
+	{"storm: a dial each second", "internal/register/transport/dial.go", "min(pause, patiencePerNode)", "min(pause, sharedInterval)"},
+	{"storm: dials get ever rarer", "internal/register/transport/dial.go", "min(pause, patiencePerNode)", "pause"},
 	{"storm: other handshakes continue", "internal/register/transport/transport.go", "			e.abortHandshakes()\n", "			_ = e\n"},
 	{"storm: a canceled probe closes the connection", "internal/register/transport/transport.go", "req.Method == http.MethodGet", "false"},
 	{"storm: a silent proxy holds the connection", "internal/register/transport/dial.go", "time.Now().Add(t.patience)", "time.Time{}"},
