@@ -27,7 +27,7 @@ type endpoint struct {
 	conns      int            // open or being dialed
 	unanswered map[*conn]bool // the ones of these that have received nothing
 	isShared   bool
-	dials      int       // since the latest response or failed dial
+	dials      int       // since the latest response or refused dial
 	dialedAt   time.Time // most recently
 }
 
@@ -84,8 +84,12 @@ func (t *Transport) dialIfNeeded(ctx context.Context, network, address string) (
 	}
 	dialed, err := t.dial(ctx, network, address)
 	if err != nil {
+		failure, _ := errors.AsType[net.Error](err)
+		isUnanswered := ctx.Err() != nil || failure != nil && failure.Timeout()
 		t.update(func() {
-			r.endpoint.dials = 0 // It has cost no node anything.
+			if !isUnanswered { // A refusal costs no node anything. All dials that are under way reach one that wakes.
+				r.endpoint.dials = 0
+			}
 			c.forgetLocked()
 		})
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,6 +77,8 @@ type cluster struct {
 	agent   *gossiptest.Transport
 	turns   atomic.Int64
 	closes  atomic.Int64
+	// dropsSYNs makes dials time out, as at nodes whose accept queues are full. refuses makes them fail immediately.
+	dropsSYNs, refuses atomic.Bool
 }
 
 func (c *cluster) all() []*node { return []*node{c.a, c.b, c.c} }
@@ -89,6 +92,15 @@ func (c *cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 	}
 	n := c.all()[i]
 	n.dials.Add(1)
+	if c.refuses.Load() {
+		return nil, syscall.ECONNREFUSED
+	}
+	if c.dropsSYNs.Load() {
+		ctx, cancel := context.WithTimeout(ctx, DialTimeout)
+		defer cancel()
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	return memnet.Dialer(c.agent)(ctx, network, n.address)
 }
 
@@ -243,6 +255,30 @@ func TestOverloadedSharedURL(t *testing.T) {
 		beat(t, agent, 1, patiencePerNode+sharedInterval)
 		if c.a.writes.Load()+c.b.writes.Load()+c.c.writes.Load() == before {
 			t.Error("no heartbeat has arrived since the nodes work again")
+		}
+	})
+}
+
+// The dials that are under way all arrive when the nodes wake. A refusal must not delay the next dial.
+func TestSharedURLWithoutConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.a.sharedAs = "a"
+		agent := c.client(t, "shared")
+		set(t, agent)
+		agent.Close()
+		c.refuses.Store(true)
+		beat(t, agent, 1, time.Minute)
+		c.refuses.Store(false)
+		if took := set(t, agent); took > 0 {
+			t.Errorf("after refusals, a request took %v", took)
+		}
+		agent.Close()
+		c.dropsSYNs.Store(true)
+		before := c.dials()
+		beat(t, agent, 1, time.Minute)
+		if n := c.dials() - before; n > 20 {
+			t.Errorf("%d dials without a response, want at most 20", n)
 		}
 	})
 }

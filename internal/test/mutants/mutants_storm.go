@@ -16,6 +16,8 @@ var stormMutants = []mutant{
 	{"storm: each request dials", "internal/register/transport/dial.go", "return e.conns == 0 ||", "return true ||"},
 	{"storm: a dial each second", "internal/register/transport/dial.go", "min(pause, patiencePerNode)", "min(pause, sharedInterval)"},
 	{"storm: dials get ever rarer", "internal/register/transport/dial.go", "min(pause, patiencePerNode)", "pause"},
+	{"storm: a dial that times out is free", "internal/register/transport/dial.go", "if !isUnanswered {", "if !isUnanswered || true {"},
+	{"storm: a refused dial delays the next", "internal/register/transport/dial.go", "if !isUnanswered {", "if !isUnanswered && false {"},
 	{"storm: other handshakes continue", "internal/register/transport/transport.go", "			e.abortHandshakes()\n", "			_ = e\n"},
 	{"storm: a canceled probe closes the connection", "internal/register/transport/transport.go", "req.Method == http.MethodGet", "false"},
 	{"storm: a silent proxy holds the connection", "internal/register/transport/dial.go", "time.Now().Add(t.patience)", "time.Time{}"},
