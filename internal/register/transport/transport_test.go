@@ -85,6 +85,8 @@ func (c *cluster) all() []*node { return []*node{c.a, c.b, c.c} }
 
 func (c *cluster) dials() int64 { return c.a.dials.Load() + c.b.dials.Load() + c.c.dials.Load() }
 
+func (c *cluster) writes() int64 { return c.a.writes.Load() + c.b.writes.Load() + c.c.writes.Load() }
+
 func (c *cluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	i := int64(address[0] - 'a')
 	if strings.HasPrefix(address, "shared") {
@@ -234,12 +236,19 @@ func TestHangingNodeIsLeft(t *testing.T) {
 	}
 }
 
+// startAtSharedURL returns an agent that knows that its endpoint is shared.
+func startAtSharedURL(t *testing.T) (*cluster, *client.Client) {
+	t.Helper()
+	c := startCluster(t)
+	c.a.sharedAs = "a"
+	agent := c.client(t, "shared")
+	set(t, agent)
+	return c, agent
+}
+
 func TestOverloadedSharedURL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t)
-		c.a.sharedAs = "a"
-		agent := c.client(t, "shared")
-		set(t, agent)
+		c, agent := startAtSharedURL(t)
 		for _, n := range c.all() {
 			n.hang()
 		}
@@ -251,9 +260,9 @@ func TestOverloadedSharedURL(t *testing.T) {
 			n.admitAfter(0)
 			n.latency.Store(0)
 		}
-		before := c.a.writes.Load() + c.b.writes.Load() + c.c.writes.Load()
+		before := c.writes()
 		beat(t, agent, 1, patiencePerNode+sharedInterval)
-		if c.a.writes.Load()+c.b.writes.Load()+c.c.writes.Load() == before {
+		if c.writes() == before {
 			t.Error("no heartbeat has arrived since the nodes work again")
 		}
 	})
@@ -262,10 +271,7 @@ func TestOverloadedSharedURL(t *testing.T) {
 // The dials that are under way all arrive when the nodes wake. A refusal must not delay the next dial.
 func TestSharedURLWithoutConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t)
-		c.a.sharedAs = "a"
-		agent := c.client(t, "shared")
-		set(t, agent)
+		c, agent := startAtSharedURL(t)
 		agent.Close()
 		c.refuses.Store(true)
 		beat(t, agent, 1, time.Minute)
