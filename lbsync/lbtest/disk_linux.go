@@ -63,8 +63,9 @@ func private(t *testing.T, namespace uintptr) bool {
 	cmd.Env = append(os.Environ(), privateVariable+"="+t.Name(), "GORACE=atexit_sleep_ms=0")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: namespace & syscall.CLONE_NEWPID, Unshareflags: namespace &^ syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
+	t.Logf("the output in the namespace:\n%s", out)
 	if err != nil {
-		t.Errorf("a namespace: %v\n%s", err, out)
+		t.Errorf("a namespace: %v", err)
 	}
 	return false
 }
