@@ -167,6 +167,9 @@ type Target struct {
 	Backends func() map[string]guard.Backend
 	// Failing returns the hosts of each service that fail the balancer's checks. It may be nil.
 	Failing func() map[string]guard.Failing
+	// Enabled asks a balancer that changes its servers before their file which of them it has in service, by backend. It returns nil if the
+	// balancer does not answer. It may be nil.
+	Enabled func(ctx context.Context) map[string][]netip.AddrPort
 	// Probed is for a balancer without checks. It reports whether lbsync should connect to the hosts of a service in its place, and whether
 	// the balancer may connect otherwise than lbsync, such as from another address. It may be nil.
 	Probed func(service string) (isProbed, mayDiffer bool)

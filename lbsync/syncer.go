@@ -179,7 +179,7 @@ func (o Options) withDefaults(cfg *config.Config) (Options, error) {
 }
 
 // start locks the files of all targets. If one is refused, it locks none.
-func (s *Syncer) start() (release func(), err error) {
+func (s *Syncer) start(ctx context.Context) (release func(), err error) {
 	if err := s.CheckFiles(); err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (s *Syncer) start() (release func(), err error) {
 		}
 	}
 	for _, t := range s.targets {
-		r, err := t.start()
+		r, err := t.start(ctx)
 		if err != nil {
 			release()
 			return nil, err
@@ -247,7 +247,7 @@ func (s *Syncer) CheckFiles() error {
 // a balancer are logged, counted and tried again. It also fails if only a restart can bring back the certificates' directory.
 func (s *Syncer) Run(ctx context.Context) error {
 	defer stall.Enable()()
-	release, err := s.start()
+	release, err := s.start(ctx)
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func (s *Syncer) flush(ctx context.Context) {
 // Once lists every prefix once, updates every target, and returns all errors, [ErrNoServers] included. An error of one
 // service or target does not stop the others.
 func (s *Syncer) Once(ctx context.Context) error {
-	release, err := s.start()
+	release, err := s.start(ctx)
 	if err != nil {
 		return err
 	}

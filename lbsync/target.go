@@ -148,12 +148,14 @@ func (t *target) inherit(previous *target) {
 }
 
 // start locks the file, and takes what an earlier run has saved.
-func (t *target) start() (release func(), err error) {
+func (t *target) start(ctx context.Context) (release func(), err error) {
 	saved, release, err := t.file.start()
+	enabled := t.enabledServers(ctx, saved)
+	t.loop.wanted.savedIsBehind = t.file.isAheadOf(saved, enabled)
+	drainWithdrawn(saved, enabled)
 	t.useSaved(saved)
 	t.router.SetNew(t.isNew(saved))
 	t.readiness.noteStart(t.file.Text(), saved)
-	t.loop.wanted.savedIsBehind = t.file.isAheadOf(saved)
 	return release, err
 }
 

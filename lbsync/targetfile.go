@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"regexp"
-	"slices"
 
 	"rollcall/internal/model/pool"
 	"rollcall/lbsync/configfile"
@@ -175,27 +174,4 @@ func serversOf(file []byte) (all []netip.AddrPort) {
 		}
 	}
 	return all
-}
-
-// isAheadOf reports whether the file in place has a server that the saved state lacks, because that was lost or is outdated.
-func (f *targetFile) isAheadOf(saved map[string]configfile.SavedPool) bool {
-	known := map[string]bool{placeholderServer: true}
-	for _, p := range saved {
-		for _, h := range p.Hosts {
-			known[h.Server.Addr.String()] = true
-		}
-	}
-	isUnknown := func(match [][]byte) bool { return !known[string(match[1])] }
-	servers := serverAddress.FindAllSubmatch(f.Text(), -1)
-	if !slices.ContainsFunc(servers, isUnknown) {
-		return false
-	}
-	earlier := f.LastGood()
-	if f.Has(earlier) { // No other file was saved.
-		earlier = f.renderSaved(saved)
-	}
-	for _, match := range serverAddress.FindAllSubmatch(earlier, -1) { // The operator's own servers.
-		known[string(match[1])] = true
-	}
-	return slices.ContainsFunc(servers, isUnknown)
 }

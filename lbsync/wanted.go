@@ -20,7 +20,7 @@ type wanted struct {
 	refused  *refused.List
 	since    time.Time // when the target was made
 
-	// savedIsBehind is true if the saved pools lack servers that the file has. Then only the registry can replace it.
+	// savedIsBehind is true if the saved pools lack servers that the balancer or its file has. Then only the registry can change them.
 	savedIsBehind bool
 
 	started      bool // whether to go on without services that the registry has not answered for

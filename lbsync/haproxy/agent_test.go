@@ -135,3 +135,14 @@ func TestAgentSetsTheLimit(t *testing.T) {
 		}
 	}
 }
+
+// The agent may end that at any time. A restarted lbsync must not take it for a drain of its own, which only the registry can end.
+func TestAgentsDrainCountsAsEnabled(t *testing.T) {
+	t.Parallel()
+	r := newAgentRig(t, "drain")
+	r.mustBring(t, r.one, r.two)
+	r.awaitAgent(t, 0)
+	if got := r.driver.enabled(t.Context())["frontends"]; len(got) != 2 {
+		t.Errorf("enabled are %v, want both hosts", got)
+	}
+}

@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -82,6 +83,56 @@ func TestFaultKilled(t *testing.T) {
 		if place != lbtest.BeforeReload && place != lbtest.AfterReload && place != lbtest.BeforeSave {
 			t.Run(string(place)+" of servers alone", func(t *testing.T) { kill(t, place, false) })
 		}
+	}
+}
+
+// HAProxy gets a change before the saved pools do. The next lbsync keeps it, although the registry cannot tell what has happened.
+func TestRestartKeepsUnsavedChanges(t *testing.T) {
+	t.Parallel()
+	leave := func(r *faultRig) { r.registry.Delete(prefix, "two") }
+	drain := func(r *faultRig) {
+		r.registry.Set(prefix, "two", `{"addr":"`+r.backends["two"].Addr+`","state":"drain"}`)
+	}
+	join := func(r *faultRig) { r.register("three") }
+	fail := func(r *faultRig) { r.registry.Fail(prefix, errors.New("connection refused")) }
+	forget := func(r *faultRig) {
+		r.registry.Forget(prefix)
+		r.register("one")
+	}
+	for name, c := range map[string]struct {
+		change, trouble func(*faultRig)
+		serving         []string
+	}{
+		"leave and outage":    {leave, fail, []string{"one"}},
+		"leave and data loss": {leave, forget, []string{"one"}},
+		"drain and outage":    {drain, fail, []string{"one"}},
+		"join and outage":     {join, fail, []string{"one", "two", "three"}},
+		"data loss alone":     {func(*faultRig) {}, forget, []string{"one", "two"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newFaultRig(t)
+			r.register("one", "two")
+			stop := r.start(t)
+			r.converged(t, "one", "two")
+			writeFile(t, r.mode, "fail") // Nothing is saved from here on.
+			c.change(r)
+			r.serves(t, c.serving...)
+			stop()
+			writeFile(t, r.mode, "")
+
+			c.trouble(r)
+			lists := r.registry.Lists()
+			r.start(t)
+			lbtest.Eventually(t, waitLimit, "lbsync has asked the registry again", func() bool { return r.registry.Lists() > lists+3 })
+			if !r.only(t, c.serving...) {
+				t.Errorf("the hosts that get requests are no longer %v", c.serving)
+			}
+
+			r.registry.Fail(prefix, nil)
+			r.register("one", "two", "three")
+			r.converged(t, "one", "two", "three")
+		})
 	}
 }
 

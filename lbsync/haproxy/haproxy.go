@@ -193,6 +193,7 @@ func NewTarget(conf Settings, o Options) (lbsync.Target, error) {
 		Signature:     ownFile,
 		Backends:      d.backends,
 		Failing:       d.health.failing,
+		Enabled:       d.enabled,
 		SetStandings:  d.setStandings,
 		LimitSync:     d.limitSync,
 		FindClashes:   d.findClashes,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -134,6 +135,31 @@ func (d *Driver) observe(ctx context.Context, want *parsedFile) lbsync.SyncResul
 	}
 	result.FileUnknown = true
 	return result
+}
+
+// enabledTimeout is how long an HAProxy that hangs delays the start of lbsync.
+const enabledTimeout = 2 * time.Second
+
+// enabled is [lbsync.Target].Enabled. A server counts if only its agent check keeps it out of service.
+func (d *Driver) enabled(ctx context.Context) map[string][]netip.AddrPort {
+	if d.runtime == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, enabledTimeout)
+	defer cancel()
+	var worker *runningWorker
+	err := d.runtime.Run(ctx, func(r *haproxyapi.Round) (err error) {
+		worker, err = readWorker(ctx, r)
+		return err
+	})
+	if err != nil {
+		return nil // The first Sync reports it.
+	}
+	found := map[string][]netip.AddrPort{}
+	for _, s := range worker.where(func(s *runningServer) bool { return isOurs(s.server) && (s.isEnabled() || s.agentEnabled) }) {
+		found[s.backend] = append(found[s.backend], s.addr)
+	}
+	return found
 }
 
 // maxObservationAge is how long the state of a worker may be reused without reading it again. Changes that somebody

@@ -165,11 +165,14 @@ var restartMutants = []mutant{
 	{"removal: the first host loads nothing", "internal/lbsyncd/load.go", " && !s.isRemovalDue(ctx)", ""},
 	{"restart: a revoked host is held", "internal/security/enroll/revoked.go", "a.drainRevoked(ctx, entry), ", ""},
 	{"reload: a state file changes lbsync's servers", "lbsync/haproxy/statefiles.go", `inherited == "" ||`, `inherited != "" ||`},
-	{"restart: outdated pools replace the file", "lbsync/target.go", "= t.file.isAheadOf(saved)", "= false"},
+	{"restart: outdated pools replace the file", "lbsync/target.go", "= t.file.isAheadOf(saved, enabled)", "= false"},
+	{"restart: a host that has left comes back", "lbsync/target.go", "drainWithdrawn(saved, enabled)", ""},
+	{"restart: a host that has joined is removed", "lbsync/outdated.go", "enabled[name]...", "enabled[name][:0]..."},
+	{"restart: an agent's drain lasts", "lbsync/haproxy/sync.go", " || s.agentEnabled", ""},
 }
 
 var restartTests = [][]string{
 	{"./lbsync", "./lbsync/haproxy", "-run", "^TestRollback|^TestReloadWaits|ExitedWorker|^TestWorkerID|^TestOnlyService"},
-	{"./lbsync/haproxy", "-run", "^TestRoundSkipsThePreviousWorker$"},
+	{"./lbsync/haproxy", "-run", "^TestRoundSkipsThePreviousWorker$|^TestRestartKeepsUnsaved|^TestAgentsDrain"},
 	{"./internal/lbsyncd", "-count=1", "-failfast", "-run", "^TestRestart|^TestRevoked|ServerStates|Removal"},
 }
