@@ -3,6 +3,9 @@ package haproxy
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -153,6 +156,41 @@ func TestSuccessorWithRareChecks(t *testing.T) {
 		}
 		if failures := load.Stop(); len(failures) > 0 {
 			t.Errorf("%s: %d of %d requests failed: %q", successor, len(failures), load.Done(), failures[0])
+		}
+	}
+}
+
+// A busy host is late with its first check. If the only other one dies, a service that fails open does not wait for that check. Any other
+// service does, even for a host that passed before it was drained.
+func TestLastHostDiesBeforeAFirstCheck(t *testing.T) {
+	t.Parallel()
+	for extra, failsOpen := range map[string]bool{"": true, "http-check disable-on-404": false} {
+		old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "old") }))
+		t.Cleanup(old.Close)
+		oldAddr, young := old.Listener.Addr().String(), newCheckedHost(t, "127.0.0.3", "young")
+		lines := withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h observe layer4 error-limit 1 on-error mark-down\n" + extra)
+		var r *liveRig
+		if failsOpen {
+			r = newPoolsRig(t, "", lines, oldAddr)
+			r.mustBring(t, oldAddr)
+		} else {
+			r = newPoolsRig(t, "", lines, young.addr)
+			r.awaitHealth(t, young)
+			r.mustBring(t, oldAddr, fmt.Sprintf(`{"addr":%q,"state":"drain"}`, young.addr))
+		}
+		r.keepServing(t)
+		r.slowDown(young)
+		r.mustBring(t, oldAddr, young.addr)
+		if !r.only(t, "old") {
+			t.Fatal("the host gets requests before its first check")
+		}
+		old.Close()
+		polls := r.turns.polls.Load()
+		lbtest.Eventually(t, waitLimit, "the host serves, or lbsync has polled often", func() bool {
+			return r.only(t, "young") || r.turns.polls.Load() > polls+10
+		})
+		if serves := young.visits.Load() > 0; serves != failsOpen {
+			t.Errorf("with %q, the host gets requests: %t", extra, serves)
 		}
 	}
 }

@@ -24,8 +24,8 @@ type watchedBackend struct {
 	removedDown map[string]bool
 	// starting are the servers that have not passed a check since they joined, with their latest result.
 	starting map[string]guard.Result
-	// overdue is true if the last server leaves before their first checks. The next decision then goes by their results from before they
-	// joined, and takes a missing one for a failure.
+	// overdue is true if the last server leaves or dies before their first checks. The next decision then goes by their results from before
+	// they joined, and takes a missing one for a failure.
 	overdue bool
 	// kept are the servers that the latest decision keeps up, whatever their checks say.
 	kept map[string]bool
@@ -95,6 +95,7 @@ func (w *watchedBackend) expectsSuccessor() bool {
 func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (commands []string) {
 	var all []guard.Checked
 	names := make(map[netip.AddrPort]ref, len(servers))
+	w.overdue = w.overdue || w.hasLostLast(servers)
 	w.up = 0
 	for _, s := range servers {
 		if s.up && w.removedDown[s.server] {
@@ -128,6 +129,13 @@ func (w *watchedBackend) decide(now time.Time, servers []checkedServer) (command
 	}
 	w.open, w.failing, w.probes = o.Open, w.checks.Failing(), append(w.probes, o.Probes...)
 	return append(commands, w.keepLeaving(servers, keptBefore)...)
+}
+
+// hasLostLast reports whether the last server has gone down since the latest decision, in a backend that then fails open.
+func (w *watchedBackend) hasLostLast(servers []checkedServer) bool {
+	failsOpen := w.checks.Policy.FailsOpen(w.checks.Backend) && !w.checks.Backend.Fallback
+	serves := func(s checkedServer) bool { return s.enabled && s.up }
+	return failsOpen && w.up+len(w.leaving) > 0 && !slices.ContainsFunc(servers, serves)
 }
 
 // keepLeaving continues the overrides of the last servers while they wait for a successor, and returns the commands for that.
