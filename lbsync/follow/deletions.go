@@ -17,7 +17,7 @@ const (
 	deletionRecheck = time.Second
 )
 
-// deletions are those that watches have seen lately. A node that was cut off before it noticed has kept its last ones to itself, so the
+// deletions are those that lbsync has seen lately. A node that was cut off before it noticed has kept its last ones to itself, so the
 // next node still lists these hosts. A new value, such as that of a host that drains, counts as the deletion of the previous one.
 //
 // Unlike in a [ledger], the later version does not win for good: a heartbeat has no version, and yet it proves its entry.
@@ -61,12 +61,24 @@ func (d *deletions) see(change *client.Response) bool {
 	default:
 		one.isDeregistration = !one.version.isEstimated() && change.PrevNode != nil && hasLease(change.PrevNode)
 	}
+	d.addLocked(change.Node.Key, one)
+	return true
+}
+
+// seeListedLocked takes an entry of a listing as a change if it is recent: a listing may overtake the watch.
+func (d *deletions) seeListedLocked(n *client.Node) {
+	v := version(n.Version)
+	if d.byKey[n.Key].version < v && time.Since(v.time()) < deletionAge {
+		d.addLocked(n.Key, deletion{version: v, index: n.ModifiedIndex, seenAt: time.Now(), successor: n})
+	}
+}
+
+func (d *deletions) addLocked(key string, one deletion) {
 	if len(d.byKey) >= d.pruneAt {
 		maps.DeleteFunc(d.byKey, func(_ string, one deletion) bool { return one.isOld() })
 		d.pruneAt = 2*len(d.byKey) + 64
 	}
-	d.byKey[change.Node.Key] = one
-	return true
+	d.byKey[key] = one
 }
 
 func (one deletion) isOld() bool {
@@ -110,6 +122,7 @@ func (d *deletions) filter(prefix string, l fileListing) []*client.Node {
 	d.noteMissingLocked(prefix, l)
 	kept := make([]*client.Node, 0, len(l.files))
 	for _, n := range l.files {
+		d.seeListedLocked(n)
 		one, isKnown := d.byKey[n.Key]
 		switch {
 		case !isKnown:

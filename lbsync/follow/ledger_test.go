@@ -568,34 +568,45 @@ func TestHistoryUndoesNoDeletion(t *testing.T) {
 	list(4)
 }
 
-// h0 has left, and came back when the first node was cut off. In the second node's history, only what has happened since counts.
+// h0 has left, and came back when the first node was cut off. In the second node's history, only what has happened since counts. lbsync
+// may have learned of the return from its watch or from a listing.
 func TestEarlierDeletionExplainsNothing(t *testing.T) {
 	t.Parallel()
-	n := newTwoNodes(t, true)
-	source, err := follow.NewRegistrySource(n.cfg.Endpoints, client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantChanges := func(after uint64, kinds ...follow.ChangeKind) {
-		t.Helper()
-		if _, err := source.List(t.Context(), "/web"); err != nil {
+	for _, watched := range [][]follow.ChangeKind{{follow.ChangeDeleted, follow.ChangeSet}, {follow.ChangeDeleted}, nil} {
+		n := newTwoNodes(t, true)
+		source, err := follow.NewRegistrySource(n.cfg.Endpoints, client.Options{})
+		if err != nil {
 			t.Fatal(err)
 		}
-		for _, kind := range kinds {
-			c, err := source.Next(t.Context(), "/web", after)
-			if after = c.Index; err != nil || c.Kind != kind {
-				t.Fatalf("%+v, %v; want kind %d", c, err, kind)
+		list := func() {
+			t.Helper()
+			if _, err := source.List(t.Context(), "/web"); err != nil {
+				t.Fatal(err)
 			}
 		}
+		wantChanges := func(after uint64, kinds ...follow.ChangeKind) {
+			t.Helper()
+			for _, kind := range kinds {
+				c, err := source.Next(t.Context(), "/web", after)
+				if after = c.Index; err != nil || c.Kind != kind {
+					t.Fatalf("with %d changes watched: %+v, %v; want kind %d", len(watched), c, err, kind)
+				}
+			}
+		}
+		atFirst, atSecond := nodetest.SetIndex(t, n.cfg.Endpoints[0]), nodetest.SetIndex(t, n.secondNode.URL())
+		list()
+		n.set("/web/h0", "", n.first, n.second)
+		n.set("/web/h0", "192.0.2.1:80", n.first)
+		wantChanges(atFirst, watched...)
+		if !slices.Contains(watched, follow.ChangeSet) {
+			list()
+		}
+		n.set("/web/h0", "192.0.2.1:80", n.second)
+		n.set("/web/h0", "", n.second)
+		nodetest.WantSoon(t, n.stopFirst)
+		list()
+		wantChanges(atSecond, follow.ChangeNone, follow.ChangeSet, follow.ChangeDeleted)
 	}
-	atFirst, atSecond := nodetest.SetIndex(t, n.cfg.Endpoints[0]), nodetest.SetIndex(t, n.secondNode.URL())
-	n.set("/web/h0", "", n.first, n.second)
-	n.set("/web/h0", "192.0.2.1:80", n.first)
-	wantChanges(atFirst, follow.ChangeDeleted, follow.ChangeSet)
-	n.set("/web/h0", "192.0.2.1:80", n.second)
-	n.set("/web/h0", "", n.second)
-	nodetest.WantSoon(t, n.stopFirst)
-	wantChanges(atSecond, follow.ChangeNone, follow.ChangeSet, follow.ChangeDeleted)
 }
 
 // The first node never hears that h0 has deregistered, and the second never heard of h5.
