@@ -189,6 +189,31 @@ func TestConfirmationOfAnEarlierDrainIsNoAnswer(t *testing.T) {
 	})
 }
 
+// nginx reports once for each reload. The report of the reload that removes a host is the answer, so that no further reload is awaited.
+func TestFirstReportAfterTheRemovalEndsADeparture(t *testing.T) {
+	t.Parallel()
+	inSite(t, func(s *site) {
+		const leaving = `{"addr":"10.0.1.1:80","state":"drain"}`
+		s.set(key, leaving)
+		s.report("fe1 10.0.1.1:80 drain 0 " + leaving)
+		w, err := applied.New(s.Client, applied.Options{Key: key, Gone: true, ValueIsUnique: true, Reports: "/r", Progress: io.Discard})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		if err := w.Wait(s.t.Context(), time.Second); err != nil {
+			s.t.Fatal(err)
+		}
+		s.remove(key)
+		ended := make(chan error)
+		go func() { ended <- w.Wait(s.t.Context(), wait.LingerTime) }()
+		time.Sleep(time.Second)
+		s.report()
+		if err := <-ended; err != nil {
+			s.t.Error(err)
+		}
+	})
+}
+
 func TestSilentMember(t *testing.T) {
 	t.Parallel()
 	for _, gone := range []bool{true, false} {

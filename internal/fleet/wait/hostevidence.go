@@ -72,7 +72,8 @@ func (w *Host) needsQuestion(s observation) bool {
 	}
 	markWillDo := s.Mark.ID != "" && (w.valueIsUnique || slices.Contains(w.ownMarks, s.Mark.ID)) // A unique value has its own proof.
 	return slices.ContainsFunc(s.Balancers, func(b hoststate.Balancer) bool {
-		hasID := markWillDo || w.valueIsUnique && (s.Exists || w.answers[idOf(&b)].IsMet())
+		hasLetGo := w.answers[idOf(&b)].IsMet() && !b.SetsAside(w.condition.name(&b))
+		hasID := markWillDo || w.valueIsUnique && (s.Exists || hasLetGo)
 		return b.Member != "" && (!w.condition.goal.IsDeparture() || !hasID || w.mayBeOlder(s, &b))
 	})
 }
