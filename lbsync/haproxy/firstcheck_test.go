@@ -8,10 +8,12 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"rollcall/internal/base/child/childtest"
+	"rollcall/internal/base/sleep"
 	"rollcall/lbsync/config"
 	"rollcall/lbsync/internal/haproxyapi"
 	"rollcall/lbsync/lbtest"
@@ -215,6 +217,51 @@ func TestRollingDeployWithRareChecks(t *testing.T) {
 	}
 	if failures := load.Stop(); len(failures) > 0 {
 		t.Errorf("%d of %d requests failed: %q", len(failures), load.Done(), failures[0])
+	}
+}
+
+// A poll reads HAProxy just before the last passing host leaves, and then loses the CPU. It must not take out the successor for that host.
+func TestLatePollKeepsTheSuccessor(t *testing.T) {
+	t.Parallel()
+	for _, leaves := range []string{"drain", "down"} {
+		old, young := newCheckedHost(t, "127.0.0.2", "old"), newCheckedHost(t, "127.0.0.3", "young")
+		young.sick.Store(true)
+		r := newPoolsRig(t, "", withExtraLines("option httpchk GET /healthz\ndefault-server inter 1h"), old.addr)
+		r.mustBring(t, old.addr)
+		r.awaitHealth(t, old)
+		health, direct := r.driver.health, r.driver.runtime
+		hasRead := make(chan struct{})
+		noteRead := sync.OnceFunc(func() { close(hasRead) })
+		stall, endStall := context.WithCancel(t.Context())
+		health.runtime = through(direct, func(next haproxyapi.Sender) haproxyapi.Sender {
+			return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+				reply, err := next.Send(ctx, command, more...)
+				noteRead()
+				sleep.For(stall, time.Second) // A Sync may wait for it.
+				return reply, err
+			})
+		})
+		var poll sync.WaitGroup
+		r.driver.runtime = through(direct, func(next haproxyapi.Sender) haproxyapi.Sender {
+			return senderFunc(func(ctx context.Context, command string, more ...string) (string, error) {
+				if strings.HasSuffix(command, " weight 0") || strings.HasSuffix(command, " state maint") {
+					poll.Go(func() { health.poll(context.WithoutCancel(ctx), []string{"frontends"}) })
+					<-hasRead
+				}
+				return next.Send(ctx, command, more...)
+			})
+		})
+		r.mustBring(t, fmt.Sprintf(`{"addr":%q,"state":%q}`, old.addr, leaves), young.addr)
+		endStall()
+		poll.Wait()
+		select {
+		case <-hasRead:
+		default:
+			t.Fatalf("%s: no poll has run", leaves)
+		}
+		if !r.only(t, "young") {
+			t.Errorf("%s: the successor does not serve", leaves)
+		}
 	}
 }
 

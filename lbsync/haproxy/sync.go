@@ -230,6 +230,10 @@ func (d *Driver) apply(
 		return made, nil, err
 	}
 	more, refused, err := p.apply(ctx, r, d.cache)
+	if err == nil {
+		// A poll that has read the last servers must end while they count as leaving, or it would take out their successors for them.
+		err = d.health.pollWithin(ctx, r, p.emptied)
+	}
 	return made + more, append(reload, refused...), err
 }
 
