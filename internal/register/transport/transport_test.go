@@ -275,6 +275,10 @@ func TestSharedURLWithoutConnections(t *testing.T) {
 		agent.Close()
 		c.refuses.Store(true)
 		beat(t, agent, 1, time.Minute)
+		began := time.Now()
+		if _, err := agent.Set(t.Context(), "/a", "1", client.SetOptions{}); err == nil || time.Since(began) >= sharedInterval {
+			t.Errorf("during refusals, a request took %v: %v", time.Since(began), err)
+		}
 		c.refuses.Store(false)
 		if took := set(t, agent); took > 0 {
 			t.Errorf("after refusals, a request took %v", took)
