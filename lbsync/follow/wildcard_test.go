@@ -30,9 +30,10 @@ import (
 
 // A front stands before a real node, and records the requests below /services.
 type front struct {
-	url         string
-	client      *client.Client // of the node itself
-	connections atomic.Int32
+	url    string
+	client *client.Client // of the node itself
+	others atomic.Int32   // requests that are not below /services
+	closed atomic.Int32   // connections
 	// before is called with each request, as in "list /services/a" or "watch /services". It returns false if it has answered.
 	before atomic.Pointer[func(w http.ResponseWriter, r *http.Request, request string) bool]
 
@@ -58,14 +59,16 @@ func newFront(t *testing.T) *front {
 			f.mu.Lock()
 			f.requests[request]++
 			f.mu.Unlock()
+		} else {
+			f.others.Add(1)
 		}
 		if before := f.before.Load(); before == nil || (*before)(w, r, request) {
 			proxy.ServeHTTP(w, r)
 		}
 	}))
 	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
-		if state == http.StateNew {
-			f.connections.Add(1)
+		if state == http.StateClosed {
+			f.closed.Add(1)
 		}
 	}
 	server.Start()
@@ -188,10 +191,14 @@ func TestWildcardHasOneWatchAtEachSite(t *testing.T) {
 	second.set(t, "s7/3")
 	wantServers(t, f.Service("s7"), 3)
 	wantServers(t, f.Service("s8"), 1)
-	for _, site := range []*front{own, second} {
+	// Both sites have drain marks, and the own one has settings, too. Each of these prefixes costs a listing and a watch, and another
+	// listing if a service needs it before its mirror runs. Dials are not counted: net/http keeps a new connection as a spare if
+	// another has become free meanwhile.
+	for site, prefixes := range map[*front]int32{own: 2, second: 1} {
 		site.wantRequests(t, "1 list /services")
-		if watches, connections := site.count("watch /services"), site.connections.Load(); watches > 3 || connections > 4 {
-			t.Errorf("%d watch requests, %d connections", watches, connections)
+		watches, others, closed := site.count("watch /services"), site.others.Load(), site.closed.Load()
+		if watches > 3 || others > 3*prefixes || closed > 0 {
+			t.Errorf("%d watch requests, %d requests for other prefixes, %d closed connections", watches, others, closed)
 		}
 	}
 }
