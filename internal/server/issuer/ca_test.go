@@ -19,15 +19,17 @@ import (
 // withCA runs nodes with the real ACME client in virtual time. The CA has some faults from the start.
 func withCA(t *testing.T, size int, faults testca.Faults, test func(c *cluster, ca *testca.CA)) {
 	t.Helper()
-	simulate(t, size, func(c *cluster, _ *fakeCA) {
-		ca := testca.New()
-		ca.Set(faults)
-		c.enable("https://"+rand.Text()+".test/directory", shop) // acmez caches directories for all tests.
-		for _, node := range c.nodes {
-			c.start(node, &remote{newTransport: func() http.RoundTripper { return ca }})
-		}
-		test(c, ca)
-	})
+	simulate(t, size, func(c *cluster, _ *fakeCA) { test(c, c.startWithCA(faults)) })
+}
+
+func (c *cluster) startWithCA(faults testca.Faults) *testca.CA {
+	ca := testca.New()
+	ca.Set(faults)
+	c.enable("https://"+rand.Text()+".test/directory", shop) // acmez caches directories for all tests.
+	for _, node := range c.nodes {
+		c.start(node, &remote{newTransport: func() http.RoundTripper { return ca }})
+	}
+	return ca
 }
 
 func (c *cluster) awaitError(limit time.Duration) https.Order {
@@ -273,8 +275,9 @@ func TestHoldOutlastsItsError(t *testing.T) {
 }
 
 func TestAccountURLIsKnownBeforeAnyOrder(t *testing.T) {
-	withCA(t, 3, testca.Faults{}, func(c *cluster, ca *testca.CA) {
+	simulate(t, 3, func(c *cluster, _ *fakeCA) {
 		c.set(shop.Key(https.ModesDir), string(https.Off))
+		ca := c.startWithCA(testca.Faults{})
 		for _, server := range []string{"https://first.test/", "https://second.test/"} {
 			beforeLogin := c.state().With(map[string]string{https.CAKey: server + "directory"})
 			c.expect(beforeLogin.AccountURL == "", "no account of another CA")
