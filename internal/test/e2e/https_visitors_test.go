@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -72,12 +73,49 @@ func (v tlsVisitor) client() *http.Client {
 }
 
 func (v tlsVisitor) get(ctx context.Context, url string, header http.Header) (*http.Response, error) {
+	var gate readGate
+	client := v.client()
+	transport := client.Transport.(*http.Transport)
+	dial := transport.DialContext
+	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		return gatedConn{conn, &gate}, err
+	}
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeDone: gate.shut, WroteHeaders: gate.open})
+	defer gate.open()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
 	req.Header = header
-	return v.client().Do(req)
+	return client.Do(req)
+}
+
+// A readGate holds back what a connection receives between its TLS handshake and its request. At a reload, nginx sends GOAWAY on new
+// HTTP/2 connections. net/http follows that if it has written its request, and fails if it reads the frame a moment earlier.
+type readGate struct{ opened atomic.Pointer[chan struct{}] }
+
+func (g *readGate) shut(tls.ConnectionState, error) {
+	g.opened.CompareAndSwap(nil, new(make(chan struct{})))
+}
+
+func (g *readGate) open() {
+	if opened := g.opened.Swap(nil); opened != nil {
+		close(*opened)
+	}
+}
+
+type gatedConn struct {
+	net.Conn
+	gate *readGate
+}
+
+func (c gatedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if opened := c.gate.opened.Load(); opened != nil {
+		<-*opened
+	}
+	return n, err
 }
 
 // visit returns the leaf if a URL leads to the page by HTTPS and HTTP/2.
