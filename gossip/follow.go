@@ -39,6 +39,7 @@ func (n *Node) applyMemberEvents(t memberEvents, now time.Time) {
 	for _, s := range t.nodes {
 		n.logChange(n.table.update(s, now))
 		if s.gone {
+			n.joiner.rejoin(s.meta.author)
 			time.AfterFunc(2*reclaimAfter, func() { fill(n.joiner.gone) }) // It may be back at another address, see NotifyConflict.
 		}
 	}

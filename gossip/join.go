@@ -153,12 +153,16 @@ func (s *joiner) logReached(reached int, tried []string) {
 	s.missed = missed
 }
 
-// rejoin joins a member that is dead here, but has sent a request: this node has missed its refutation, and lets its leases expire.
-// It does not wait for the regular attempt, which an address that hangs can delay beyond a TTL.
+// rejoin joins a member that is dead here but may live: without UDP it has not heard of the suspicion, or this node has missed its
+// refutation. Its leases expire meanwhile, so rejoin does not wait for the regular attempt, which an address that hangs can delay.
 func (s *joiner) rejoin(author uint64) {
 	for _, m := range s.node.table.list() {
 		if m.Author == author && m.Status == Dead {
-			s.node.tasks.run(func(ctx context.Context) { s.join(ctx, m.Addr) })
+			s.node.tasks.run(func(ctx context.Context) {
+				if s.join(ctx, m.Addr) { // The first exchange tells the member of its death, and the second brings its refutation.
+					s.join(ctx, m.Addr)
+				}
+			})
 		}
 	}
 }

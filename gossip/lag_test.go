@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -174,4 +175,30 @@ func TestRequestOfDeadMemberCausesJoin(t *testing.T) {
 		nodes[1].repair.ask(first, frameAsk)
 		c.whole(2*time.Second, nodes)
 	})
+}
+
+// Without UDP, a suspect does not hear of the suspicion, so one late probe ends in its death. Its leases must not run out meanwhile.
+func TestFalseDeathWithoutUDPEndsImmediately(t *testing.T) {
+	for pause := time.Second; pause <= 3*time.Second; pause += 100 * time.Millisecond {
+		inBubble(t, func(c *cluster) {
+			nodes := c.startAll(3)
+			c.whole(time.Minute, nodes)
+			for _, from := range addrs(0, 3) {
+				for _, to := range addrs(0, 3) {
+					c.net.CutPackets(from, to)
+				}
+			}
+			time.Sleep(10 * time.Second)
+			c.net.Pause(addr(1))
+			time.Sleep(pause)
+			c.net.Resume(addr(1))
+			for range 600 {
+				time.Sleep(100 * time.Millisecond)
+				c.until(500*time.Millisecond, "each node has both peers", func() bool {
+					return !slices.ContainsFunc(nodes, func(m *member) bool { return len(m.peers.list()) < 2 })
+				})
+			}
+			c.whole(time.Second, nodes)
+		})
+	}
 }

@@ -345,6 +345,7 @@ func TestRefusedAddressIsJoined(t *testing.T) {
 func TestSeedsAreJoinedWhileMembersDie(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		dead := c.start(2, nil)
+		c.net.Partition(addrs(0, 2), addrs(2, 3))
 		first := c.start(0, addrs(0, 2))
 		dieFor := func(d time.Duration) {
 			for range d / time.Second {

@@ -97,6 +97,7 @@ var mutants = []mutant{
 	{"a recorded message counts again", "gossip/replay.go",
 		"	if known || number <= s.floor {\n",
 		"	if known && false {\n"},
+	{"a false death lasts", "gossip/follow.go", "			n.joiner.rejoin(s.meta.author)\n", ""},
 	{"two clusters become one", "gossip/cluster_id.go",
 		"	return id == 0 || id == k.clusterID, taken\n",
 		"	return true, taken\n"},
