@@ -152,7 +152,7 @@ func TestPodsNeedCredentials(t *testing.T) {
 		"get /creds/db " + own:                 false,
 	} {
 		out, err := runRegistry(t, append(strings.Fields(command), node.stranger...)...)
-		if (err == nil) != isAllowed || strings.Contains(out, "110") == isAllowed {
+		if (err == nil) != isAllowed || strings.Contains(out, "Error:  110:") == isAllowed {
 			t.Errorf("%s: error %v: %s", command, err, out)
 		}
 	}

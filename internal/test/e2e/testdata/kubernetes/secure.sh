@@ -109,7 +109,7 @@ stranger() {
 	kubectl wait -n shop pod/stranger --for=condition=Ready --timeout 1m
 	for token in '' /v/token /var/run/secrets/kubernetes.io/serviceaccount/token; do
 		for command in 'ls /' 'get /services/web/vm4' 'get /creds/db' 'set /services/web/x 172.30.0.29:80' 'rm /services/web/vm4'; do
-			has 1 110 kubectl exec -n shop stranger -- \
+			has 1 '^Error:  110:' kubectl exec -n shop stranger -- \
 				sh -c "registry $command --endpoints https://rollcall.rollcall:4001 --cacert /v/ca.pem --token-file=$token"
 		done
 	done

@@ -154,7 +154,7 @@ tls_and_rules() {
 	kubectl scale deployment web --replicas 2
 	has 2 web- ls /frontends
 	serves 3
-	registry ls --endpoints https://r-rollcall:4001 --cacert tls.crt 2>&1 | grep 110
+	registry ls --endpoints https://r-rollcall:4001 --cacert tls.crt 2>&1 | grep '^Error:  110:'
 	[ "$(kubectl logs r-rollcall-0 | grep -c 'UDP')" = 0 ]
 }
 
